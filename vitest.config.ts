@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config';
 const alone = [
   'test/broker/storage/cleaner/missing-codec.test.ts',
   'test/client/consumer/unreadable-batch.test.ts',
-  'test/proto/rpc/grpc/moved-name.test.ts',
+  'test/proto/rpc/grpc/connector-dns.test.ts',
 ];
 
 /** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */

@@ -6,8 +6,7 @@ import {
   exitCodes,
   UsageError,
 } from '../../client/cli/command.ts';
-import { dataFile } from '../../proto/runtime/node/lmdb-environment.ts';
-import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { dataFile, lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { existingStores } from '../storage/inspect/existing-stores.ts';

@@ -3,8 +3,8 @@
  * record.
  */
 import { invariant } from '../../proto/model/invariant.ts';
-import { SequenceMap } from '../../proto/model/numbered.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { SequenceMap } from '../../proto/model/queue.ts';
 import type { ProduceResult } from './core/effects.ts';
 import type { Produce, RequestToken } from './core/inputs.ts';
 

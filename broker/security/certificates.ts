@@ -11,10 +11,13 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { isLoopback } from '../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
-import type { ReloadableTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { validateCaCertificate } from '../../proto/runtime/node/authority-check.ts';
+import {
+  type ReloadableTls,
+  type ServerTls,
+  validateCaCertificate,
+} from '../../proto/runtime/node/tls.ts';
 import { checkClientHost, checkNodeCertificate } from './certificate-check.ts';
 import { type CertificatePath, earliestExpiryMs, findCertificatePath } from './certificate-path.ts';
 import { type Reloadable, reloadable } from './reloadable.ts';

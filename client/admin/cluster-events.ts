@@ -5,7 +5,7 @@ import {
   type WatchEventsRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isEventBefore } from '../../proto/model/event-order.ts';
+import { isEventBefore } from '../../proto/model/events.ts';
 import { forwardAbort, listenForAbort } from '../../proto/runtime/abort.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcStream } from '../../proto/runtime/rpc.ts';

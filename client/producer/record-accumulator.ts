@@ -12,7 +12,7 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { SequenceMap } from '../../proto/model/numbered.ts';
+import { SequenceMap } from '../../proto/model/queue.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';

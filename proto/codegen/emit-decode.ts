@@ -1,20 +1,29 @@
 /**
- * The decoding half of a codec: bounded, exact, and refusing what its brands refuse. Fields are told
- * by their whole tag: one that comes with another wire type than its own is skipped as unknown.
+ * Emits the decoder of a message. Fields are matched by their full tag, so a field with an
+ * unexpected wire type is skipped as unknown.
  */
 import { Enum, type Field, MapField, Type } from 'protobufjs';
-import type { MessageLayout } from './emit-message.ts';
-import { elementType, isPackable, isWhole, mayMiss, scalar, wireType } from './field-shape.ts';
-import { camelCase, notesOf } from './naming.ts';
+import {
+  camelCase,
+  canBeAbsent,
+  elementType,
+  isPackable,
+  isVarint64,
+  type MessageLayout,
+  parseAnnotations,
+  scalarType,
+  wireType,
+} from './type-mapping.ts';
 
-const wide = new Set(['sint64', 'fixed64', 'sfixed64']);
+const otherInt64Types = new Set(['sint64', 'fixed64', 'sfixed64']);
 
 /** The `read` and `decode` members of a codec. */
 export function emitDecode(layout: MessageLayout): string {
   const { name, plain, unions } = layout;
   const variables = [
     ...plain.map(
-      (field) => `    let ${camelCase(field.name)}_: ${variableType(field)} = ${initial(field)};`,
+      (field) =>
+        `    let ${camelCase(field.name)}_: ${variableType(field)} = ${initialValue(field)};`,
     ),
     ...unions.map(
       (union) => `    let ${camelCase(union.name)}_: ${name}['${camelCase(union.name)}'];`,
@@ -32,7 +41,7 @@ export function emitDecode(layout: MessageLayout): string {
     ...unions.flatMap((union) =>
       union.fieldsArray.map(
         (field) =>
-          `        case ${tagOf(field)}: ${camelCase(union.name)}_ = { kind: '${camelCase(field.name)}', value: ${readValue(field)} }; break;`,
+          `        case ${fieldTag(field)}: ${camelCase(union.name)}_ = { kind: '${camelCase(field.name)}', value: ${readValue(field)} }; break;`,
       ),
     ),
   ];
@@ -49,84 +58,85 @@ export function emitDecode(layout: MessageLayout): string {
     '        default: reader.skipType(tag & 7, 0, tag >>> 3);',
     '      }',
     '    }',
-    '    arrived(reader, end);',
+    '    checkEnd(reader, end);',
     `    return { ${results.join(', ')} };`,
     '  },',
     `  decode(bytes: Uint8Array): ${name} {`,
-    `    return guarded('${name}', bytes, (reader) => ${name}.read(reader, reader.len));`,
+    `    return decodeMessage('${name}', bytes, (reader) => ${name}.read(reader, reader.len));`,
     '  },',
   ].join('\n');
 }
 
 function variableType(field: Field): string {
-  if (field instanceof MapField) return `Map<${scalar(field.keyType)}, ${elementType(field)}>`;
+  if (field instanceof MapField) return `Map<${scalarType(field.keyType)}, ${elementType(field)}>`;
   if (field.repeated) return `${elementType(field)}[]`;
-  if (notesOf(field).isParts) return 'readonly Uint8Array[]';
-  return mayMiss(field) ? `${elementType(field)} | undefined` : elementType(field);
+  if (parseAnnotations(field).isParts) return 'readonly Uint8Array[]';
+  return canBeAbsent(field) ? `${elementType(field)} | undefined` : elementType(field);
 }
 
-function initial(field: Field): string {
+function initialValue(field: Field): string {
   if (field instanceof MapField) return 'new Map()';
-  if (field.repeated || notesOf(field).isParts) return '[]';
-  if (mayMiss(field)) return 'undefined';
+  if (field.repeated || parseAnnotations(field).isParts) return '[]';
+  if (canBeAbsent(field)) return 'undefined';
   if (field.resolvedType instanceof Enum) return `'unspecified'`;
   if (field.type === 'bool') return 'false';
   if (field.type === 'string')
-    return notesOf(field).brand === undefined ? `''` : `'' as ${elementType(field)}`;
+    return parseAnnotations(field).brand === undefined ? `''` : `'' as ${elementType(field)}`;
   if (field.type === 'bytes') return 'noBytes';
-  return notesOf(field).brand === undefined ? '0' : `0 as ${elementType(field)}`;
+  return parseAnnotations(field).brand === undefined ? '0' : `0 as ${elementType(field)}`;
 }
 
 function decodeField(field: Field): string {
-  const at = `${camelCase(field.name)}_`;
-  const max = notesOf(field).max;
+  const variable = `${camelCase(field.name)}_`;
+  const max = parseAnnotations(field).max;
   const check = (count: string) =>
-    `bounded(${count}, '${field.name}'${max === undefined ? '' : `, ${max}`})`;
-  if (field instanceof MapField) return decodeMap(field, field.keyType, check(`${at}.size`));
+    `checkListLimit(${count}, '${field.name}'${max === undefined ? '' : `, ${max}`})`;
+  if (field instanceof MapField) return decodeMap(field, field.keyType, check(`${variable}.size`));
   if (field.repeated) {
-    const isName = field.type === 'string' && notesOf(field).brand === undefined;
-    const value = isName ? `hashable(${readValue(field)})` : readValue(field);
-    const push = `${check(`${at}.length`)}; ${at}.push(${value});`;
-    if (!isPackable(field)) return `        case ${tagOf(field)}: ${push} break;`;
+    const isName = field.type === 'string' && parseAnnotations(field).brand === undefined;
+    const value = isName ? `countLongName(${readValue(field)})` : readValue(field);
+    const push = `${check(`${variable}.length`)}; ${variable}.push(${value});`;
+    if (!isPackable(field)) return `        case ${fieldTag(field)}: ${push} break;`;
     return [
-      `        case ${((field.id << 3) | 2) >>> 0}: { const stop = packed(reader); while (reader.pos < stop) { ${push} } arrived(reader, stop); break; }`,
-      `        case ${tagOf(field)}: ${push} break;`,
+      `        case ${((field.id << 3) | 2) >>> 0}: { const stop = beginPacked(reader); while (reader.pos < stop) { ${push} } checkEnd(reader, stop); break; }`,
+      `        case ${fieldTag(field)}: ${push} break;`,
     ].join('\n');
   }
-  if (notesOf(field).isParts) return `        case ${tagOf(field)}: ${at} = parts(reader); break;`;
-  return `        case ${tagOf(field)}: ${at} = ${readValue(field)}; break;`;
+  if (parseAnnotations(field).isParts)
+    return `        case ${fieldTag(field)}: ${variable} = readParts(reader); break;`;
+  return `        case ${fieldTag(field)}: ${variable} = ${readValue(field)}; break;`;
 }
 
-/** An entry is a message of a key, field 1, and a value, field 2; either may be left out. */
+/** A map entry is a message with the key in field 1 and the value in field 2. Both are optional. */
 function decodeMap(field: Field, keyType: string, check: string): string {
-  const at = `${camelCase(field.name)}_`;
-  const none = keyType === 'string' ? `''` : '0';
-  const key = keyType === 'string' ? 'hashable(key)' : 'key';
-  const absent =
+  const variable = `${camelCase(field.name)}_`;
+  const defaultKey = keyType === 'string' ? `''` : '0';
+  const key = keyType === 'string' ? 'countLongName(key)' : 'key';
+  const defaultValue =
     field.resolvedType === null
       ? initialScalar(field)
       : `${field.resolvedType.name}.read(reader, reader.pos)`;
   return [
-    `        case ${tagOf(field)}: {`,
-    `          ${check}; const stop = nested(reader); let key: ${scalar(keyType)} = ${none}; let value: ${elementType(field)} | undefined;`,
+    `        case ${fieldTag(field)}: {`,
+    `          ${check}; const stop = beginNested(reader); let key: ${scalarType(keyType)} = ${defaultKey}; let value: ${elementType(field)} | undefined;`,
     '          while (reader.pos < stop) {',
     '            const inner = reader.tag();',
-    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = counted(reader.${keyType}());`,
-    `            else if (inner === ${(2 << 3) | valueWire(field)}) value = ${readValue(field)};`,
+    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = countValue(reader.${keyType}());`,
+    `            else if (inner === ${(2 << 3) | valueWireType(field)}) value = ${readValue(field)};`,
     '            else reader.skipType(inner & 7, 0, inner >>> 3);',
     '          }',
-    `          arrived(reader, stop); ${at}.set(${key}, value ?? ${absent}); break;`,
+    `          checkEnd(reader, stop); ${variable}.set(${key}, value ?? ${defaultValue}); break;`,
     '        }',
   ].join('\n');
 }
 
-/** The tag of one value of the field; of a map, of one entry. */
-function tagOf(field: Field): number {
-  const wire = field instanceof MapField ? wireType('bytes') : valueWire(field);
+/** The tag that precedes one value of the field, or one entry of a map. */
+function fieldTag(field: Field): number {
+  const wire = field instanceof MapField ? wireType('bytes') : valueWireType(field);
   return ((field.id << 3) | wire) >>> 0;
 }
 
-function valueWire(field: Field): number {
+function valueWireType(field: Field): number {
   return field.resolvedType instanceof Enum ? 0 : wireType(field.type);
 }
 
@@ -138,18 +148,18 @@ function initialScalar(field: Field): string {
 
 function readValue(field: Field): string {
   if (field.resolvedType instanceof Type)
-    return `${field.resolvedType.name}.read(reader, nested(reader))`;
+    return `${field.resolvedType.name}.read(reader, beginNested(reader))`;
   const takesMemory = field.repeated || field.type === 'string' || field.type === 'bytes';
-  return takesMemory ? `counted(${readScalar(field)})` : readScalar(field);
+  return takesMemory ? `countValue(${readScalar(field)})` : readScalar(field);
 }
 
 function readScalar(field: Field): string {
   if (field.resolvedType instanceof Enum)
     return `${field.resolvedType.name}.fromWire(reader.int32())`;
   let read = `reader.${field.type}()`;
-  if (isWhole(field.type)) read = `whole(reader, '${field.type}', '${field.name}')`;
-  if (wide.has(field.type)) read = `exact(${read}, '${field.name}')`;
+  if (isVarint64(field.type)) read = `readVarint64(reader, '${field.type}', '${field.name}')`;
+  if (otherInt64Types.has(field.type)) read = `toSafeInteger(${read}, '${field.name}')`;
   if (field.type === 'bytes') read = `asBuffer(${read})`;
-  const brand = notesOf(field).brand;
-  return brand === undefined ? read : `branded(make${brand}, ${read}, '${field.name}')`;
+  const brand = parseAnnotations(field).brand;
+  return brand === undefined ? read : `applyBrand(make${brand}, ${read}, '${field.name}')`;
 }

@@ -1,18 +1,26 @@
-/** The encoding half of a codec: fields in order of their numbers, defaults left out. */
+/**
+ * Emits the encoder of a message. It writes fields in numeric order, then oneofs, omitting
+ * defaults.
+ */
 import { Enum, type Field, MapField, Type } from 'protobufjs';
-import type { MessageLayout } from './emit-message.ts';
-import { isOptional, isPackable, isWhole, wireType } from './field-shape.ts';
-import { camelCase } from './naming.ts';
+import {
+  camelCase,
+  isOptional,
+  isPackable,
+  isVarint64,
+  type MessageLayout,
+  wireType,
+} from './type-mapping.ts';
 
 /** The `write` and `encode` members of a codec. */
 export function emitEncode(layout: MessageLayout): string {
   const { name, plain, unions, parts } = layout;
   const lines = plain.filter((field) => field !== parts).map((field) => encodeField(field));
   for (const union of unions) {
-    const at = `message.${camelCase(union.name)}`;
+    const accessor = `message.${camelCase(union.name)}`;
     for (const field of union.fieldsArray) {
       lines.push(
-        `    if (${at}?.kind === '${camelCase(field.name)}') ${encodeValue(field, `${at}.value`)};`,
+        `    if (${accessor}?.kind === '${camelCase(field.name)}') ${encodeValue(field, `${accessor}.value`)};`,
       );
     }
   }
@@ -30,42 +38,42 @@ export function emitEncode(layout: MessageLayout): string {
     );
     return body.join('\n');
   }
-  const at = `message.${camelCase(parts.name)}`;
+  const accessor = `message.${camelCase(parts.name)}`;
   body.push(
     `  encode(message: ${name}): readonly Uint8Array[] {`,
     `    let bytes = 0;`,
-    `    for (const part of ${at}) bytes += part.length;`,
+    `    for (const part of ${accessor}) bytes += part.length;`,
     `    const writer = ${name}.write(message, Writer.create());`,
     `    if (bytes === 0) return [writer.finish()];`,
-    `    return [writer.uint32(${((parts.id << 3) | 2) >>> 0}).uint32(bytes).finish(), ...${at}];`,
+    `    return [writer.uint32(${((parts.id << 3) | 2) >>> 0}).uint32(bytes).finish(), ...${accessor}];`,
     '  },',
   );
   return body.join('\n');
 }
 
 function encodeField(field: Field): string {
-  const at = `message.${camelCase(field.name)}`;
+  const accessor = `message.${camelCase(field.name)}`;
   if (field instanceof MapField) {
     const value = encodeValue({ ...shape(field), id: 2 }, 'value');
-    return `    for (const [key, value] of ${at}) { writer.uint32(${tag(field.id, 2)}).fork(); writer.uint32(${tag(1, wireType(field.keyType))}).${field.keyType}(key); ${value}; writer.ldelim(); }`;
+    return `    for (const [key, value] of ${accessor}) { writer.uint32(${tag(field.id, 2)}).fork(); writer.uint32(${tag(1, wireType(field.keyType))}).${field.keyType}(key); ${value}; writer.ldelim(); }`;
   }
   if (field.repeated) {
     if (isPackable(field)) {
-      return `    if (${at}.length > 0) { writer.uint32(${tag(field.id, 2)}).fork(); for (const item of ${at}) ${encodeBare(field, 'item')}; writer.ldelim(); }`;
+      return `    if (${accessor}.length > 0) { writer.uint32(${tag(field.id, 2)}).fork(); for (const item of ${accessor}) ${encodeUntagged(field, 'item')}; writer.ldelim(); }`;
     }
-    return `    for (const item of ${at}) ${encodeValue(shape(field), 'item')};`;
+    return `    for (const item of ${accessor}) ${encodeValue(shape(field), 'item')};`;
   }
   if (isOptional(field) || field.resolvedType instanceof Type)
-    return `    if (${at} !== undefined) ${encodeValue(shape(field), at)};`;
-  return `    if (${isSet(field, at)}) ${encodeValue(shape(field), at)};`;
+    return `    if (${accessor} !== undefined) ${encodeValue(shape(field), accessor)};`;
+  return `    if (${isSet(field, accessor)}) ${encodeValue(shape(field), accessor)};`;
 }
 
 /** Implicit presence: a proto3 scalar equal to its default is not written. */
-function isSet(field: Field, at: string): string {
-  if (field.resolvedType instanceof Enum) return `${at} !== 'unspecified'`;
-  if (field.type === 'bool') return at;
-  if (field.type === 'string' || field.type === 'bytes') return `${at}.length > 0`;
-  return `${at} !== 0`;
+function isSet(field: Field, accessor: string): string {
+  if (field.resolvedType instanceof Enum) return `${accessor} !== 'unspecified'`;
+  if (field.type === 'bool') return accessor;
+  if (field.type === 'string' || field.type === 'bytes') return `${accessor}.length > 0`;
+  return `${accessor} !== 0`;
 }
 
 interface FieldShape {
@@ -89,13 +97,13 @@ function encodeValue(field: FieldShape, value: string): string {
     return `writer.uint32(${tag(field.id, 0)}).int32(${field.resolvedType.name}.toWire(${value}))`;
   }
   const head = `writer.uint32(${tag(field.id, wireType(field.type))})`;
-  if (isWhole(field.type)) return `writeWhole(${head}, '${field.type}', ${value})`;
+  if (isVarint64(field.type)) return `writeVarint64(${head}, '${field.type}', ${value})`;
   return `${head}.${field.type}(${value})`;
 }
 
-function encodeBare(field: Field, value: string): string {
+function encodeUntagged(field: Field, value: string): string {
   if (field.resolvedType instanceof Enum)
     return `writer.int32(${field.resolvedType.name}.toWire(${value}))`;
-  if (isWhole(field.type)) return `writeWhole(writer, '${field.type}', ${value})`;
+  if (isVarint64(field.type)) return `writeVarint64(writer, '${field.type}', ${value})`;
   return `writer.${field.type}(${value})`;
 }

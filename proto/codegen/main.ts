@@ -1,4 +1,4 @@
-/** `npm run proto`: writes proto/generated anew. */
+/** `npm run proto`: regenerates proto/generated. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,28 +1,26 @@
 /**
- * What generated code needs beside protobufjs: exact 64-bit integers, checked brands and bounds.
+ * Helpers for the generated codecs: exact 64-bit integers, brand validation and decoding limits.
  *
- * Bytes come from outside, so every breach is an INVALID_REQUEST and never an assertion: truncated
- * input, a number past 2^53, a value outside its brand, a list past its bound.
+ * The input is untrusted, so every violation is an INVALID_REQUEST and never a failed assertion.
  */
 import protobuf from 'protobufjs/minimal.js';
 import { HighwaterError } from '../model/errors.ts';
+import { InvariantViolation } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 
 export const { Reader, Writer } = protobuf;
 export type Reader = protobuf.Reader;
 export type Writer = protobuf.Writer;
 
-/**
- * Messages inside the one that is being decoded. One that says nothing takes two bytes on the wire
- * and a hundred in memory, so lists of lists are bounded as a whole and not only each.
- */
+// Totals for the message being decoded; decoding is synchronous, so module state is safe. An empty
+// nested message or string takes two bytes on the wire but up to a hundred in memory, so limiting
+// each list separately would not be enough.
 let messagesRead = 0;
-/** Its values that take memory of their own, and so time: two bytes on the wire as well. */
 let valuesRead = 0;
 let longNamesRead = 0;
 
-/** Decodes with every failure turned into INVALID_REQUEST that names the message. */
-export function guarded<Message>(
+/** Runs a top-level decode with fresh limits, and converts any failure to INVALID_REQUEST. */
+export function decodeMessage<Message>(
   name: string,
   bytes: Uint8Array,
   decode: (reader: Reader) => Message,
@@ -34,10 +32,10 @@ export function guarded<Message>(
     return decode(Reader.create(bytes));
   } catch (caught) {
     if (caught instanceof HighwaterError) throw caught;
-    const why = caught instanceof Error ? caught.message : String(caught);
+    const reason = caught instanceof Error ? caught.message : String(caught);
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `cannot decode ${name} from ${bytes.length} bytes: ${why}`,
+      `cannot decode ${name} from ${bytes.length} bytes: ${reason}`,
       {
         cause: caught,
         facts: { message: name },
@@ -46,26 +44,26 @@ export function guarded<Message>(
   }
 }
 
-/** A whole number read as Long or number, refused where a double could not hold it exactly. */
-export function exact(value: protobuf.Long | number, field: string): number {
+/** Converts a Long to a number, rejecting values that a double cannot represent exactly. */
+export function toSafeInteger(value: protobuf.Long | number, field: string): number {
   if (typeof value === 'number') return value;
   const high = value.unsigned ? value.high >>> 0 : value.high;
-  const whole = high * 0x1_0000_0000 + (value.low >>> 0);
-  if (!Number.isSafeInteger(whole))
-    throw refused(field, 'a number between -(2^53 - 1) and 2^53 - 1');
-  return whole;
+  const result = high * 0x1_0000_0000 + (value.low >>> 0);
+  if (!Number.isSafeInteger(result))
+    throw invalidField(field, 'a number between -(2^53 - 1) and 2^53 - 1');
+  return result;
 }
 
-/** Bytes of a varint whose number a double holds exactly, whatever they say. */
-const wholeBytesMax = 7;
+/** A varint of up to this many bytes always fits in a double. */
+const maxSafeVarintBytes = 7;
 
 /**
- * Reads a 64-bit varint. Nearly all are counts of a few bytes, which need no object for two halves:
- * these numbers come several times with every batch. Everything else goes the long way.
+ * Reads a 64-bit varint. This runs several times per batch and most values are small, so the fast
+ * path avoids allocating a Long.
  */
-export function whole(reader: Reader, kind: 'int64' | 'uint64', field: string): number {
+export function readVarint64(reader: Reader, kind: 'int64' | 'uint64', field: string): number {
   const { buf, pos } = reader;
-  const last = Math.min(reader.len, pos + wholeBytesMax);
+  const last = Math.min(reader.len, pos + maxSafeVarintBytes);
   let value = 0;
   let unit = 1;
   for (let at = pos; at < last; at++) {
@@ -77,99 +75,108 @@ export function whole(reader: Reader, kind: 'int64' | 'uint64', field: string): 
     }
     unit *= 0x80;
   }
-  return exact(reader[kind](), field);
+  return toSafeInteger(reader[kind](), field);
 }
 
-/** Writes a 64-bit varint; what fits 32 bits has the same bytes and needs no two halves. */
-export function writeWhole(writer: Writer, kind: 'int64' | 'uint64', value: number): Writer {
+/** Writes a 64-bit varint, using the cheaper 32-bit writer when it produces the same bytes. */
+export function writeVarint64(writer: Writer, kind: 'int64' | 'uint64', value: number): Writer {
   return value >= 0 && value <= 0xffff_ffff ? writer.uint32(value) : writer[kind](value);
 }
 
-/** Runs a brand's constructor on a value from outside. */
-export function branded<In, Out>(make: (value: In) => Out, value: In, field: string): Out {
+/** Applies a brand's constructor to an untrusted value. */
+export function applyBrand<In, Out>(make: (value: In) => Out, value: In, field: string): Out {
   try {
     return make(value);
-  } catch (caught) {
-    throw refused(field, caught instanceof Error ? caught.message : 'a value in range');
+  } catch (error) {
+    const reason = error instanceof InvariantViolation ? error.description : String(error);
+    throw new HighwaterError('INVALID_REQUEST', `invalid field ${field}: ${reason}`, {
+      facts: { field },
+    });
   }
 }
 
-/** Refuses a list that has reached its bound before one more element is decoded. */
-export function bounded(
+/** Throws if a list of `count` elements is full. Call it before decoding the next element. */
+export function checkListLimit(
   count: number,
   field: string,
   max: number = limits.maxRepeatedElements,
 ): void {
-  if (count >= max) throw refused(field, `at most ${max} elements`);
+  if (count >= max) throw invalidField(field, `at most ${max} elements`);
 }
 
-/** Passes a text, a byte string or a number of a list on, unless the message has had too many. */
-export function counted<Value>(value: Value): Value {
+/** Counts a string, byte field or list element against the per-message limit, and returns it. */
+export function countValue<Value>(value: Value): Value {
   valuesRead += 1;
   if (valuesRead > limits.maxMessageValues)
     throw new RangeError(`more than ${limits.maxMessageValues} values`);
   return value;
 }
 
-/** V8 hashes a longer text by its length alone: a set of a thousand takes seconds to make. */
-const hashedLengthMax = 16_383;
+/** V8 hashes longer strings by length alone, so building a Set of a thousand takes seconds. */
+const maxHashedLength = 16_383;
 
-/** Passes a text of a list or a key of a map on, unless the message has had too many that may share a hash. */
-export function hashable(name: string): string {
-  if (name.length > hashedLengthMax) longNamesRead += 1;
+/** Guards against hash flooding by limiting very long list strings and map keys. Returns `name`. */
+export function countLongName(name: string): string {
+  if (name.length > maxHashedLength) longNamesRead += 1;
   if (longNamesRead <= limits.maxMessageLongNames) return name;
   throw new RangeError(
-    `more than ${limits.maxMessageLongNames} names of more than ${hashedLengthMax} characters`,
+    `more than ${limits.maxMessageLongNames} names of more than ${maxHashedLength} characters`,
   );
 }
 
-/** Refuses a value of a closed enum: the default in its place may be less than was asked for. */
-export function unknownValue(name: string, id: number): never {
-  throw new HighwaterError('INVALID_REQUEST', `${name} ${id} is not known to this version`);
+/** Rejects an unknown value of a closed enum, where the default could weaken a guarantee. */
+export function rejectEnumValue(name: string, id: number): never {
+  throw new HighwaterError(
+    'INVALID_REQUEST',
+    `${name} value ${id} is not known to this version of Highwater`,
+  );
 }
 
-function refused(field: string, expected: string): HighwaterError {
-  return new HighwaterError('INVALID_REQUEST', `field ${field}: expected ${expected}`, {
+function invalidField(field: string, expected: string): HighwaterError {
+  return new HighwaterError('INVALID_REQUEST', `invalid field ${field}: expected ${expected}`, {
     facts: { field },
   });
 }
 
-/** The empty default of a bytes field; shared, since it has nothing to change. */
+/** The shared default value of bytes fields. */
 export const noBytes: Buffer = Buffer.alloc(0);
 
-/** The view that protobufjs hands out, as the Buffer that it is on Node. */
+/** Returns a Buffer view of `bytes` without copying. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** The one buffer that a payload arrives as; none for a payload of no bytes. */
-export function parts(reader: Reader): readonly Uint8Array[] {
-  const bytes = counted(reader.bytes());
+/** Reads a `@parts` field as a single view, or as an empty list if it has no bytes. */
+export function readParts(reader: Reader): readonly Uint8Array[] {
+  const bytes = countValue(reader.bytes());
   return bytes.length === 0 ? [] : [bytes];
 }
 
 /** Reads the length of a nested message or map entry and returns where it ends. */
-export function nested(reader: Reader): number {
+export function beginNested(reader: Reader): number {
   messagesRead += 1;
   if (messagesRead > limits.maxNestedMessages) {
     throw new RangeError(`more than ${limits.maxNestedMessages} nested messages`);
   }
-  return endOf(reader);
+  return readEnd(reader);
 }
 
-/** The same of a packed list. It is no message: each partition of a topic has several. */
-export function packed(reader: Reader): number {
-  return counted(endOf(reader));
+/**
+ * Reads the length of a packed list and returns where it ends. The list counts as a value, not as a
+ * nested message, because each partition of a topic has several.
+ */
+export function beginPacked(reader: Reader): number {
+  return countValue(readEnd(reader));
 }
 
-function endOf(reader: Reader): number {
+function readEnd(reader: Reader): number {
   const length = reader.size();
   const end = reader.pos + length;
-  if (end > reader.len) throw new RangeError(`a nested message of ${length} bytes passes the end`);
+  if (end > reader.len)
+    throw new RangeError(`a nested message of ${length} bytes extends past the end of the input`);
   return end;
 }
 
-/** Refuses a message whose last field ran past the message's own end. */
-export function arrived(reader: Reader, end: number): void {
-  if (reader.pos !== end) throw new RangeError('a field passes the end of its message');
+export function checkEnd(reader: Reader, end: number): void {
+  if (reader.pos !== end) throw new RangeError('a field extends past the end of its message');
 }

@@ -1,10 +1,13 @@
-/** How much must have happened before a write is acknowledged; chosen by each request. */
+/** Acknowledgement levels, weakest first. Each produce request chooses its own. */
 export const acksLevels = ['none', 'leader', 'semi-sync', 'all'] as const;
 
 /**
- * `none`: sent. `leader`: stored by the leader. `semi-sync`: stored by k members of the committed
- * ISR, the leader among them. `all`: stored by every member of the maximal ISR.
- * What each survives is stated in docs/guarantees.md.
+ * When a write is acknowledged. See docs/guarantees.md for the failures that each level survives.
+ *
+ * - `none`: once it is sent.
+ * - `leader`: once the leader has stored it.
+ * - `semi-sync`: once k members of the committed ISR, including the leader, have stored it.
+ * - `all`: once every member of the maximal ISR (including pending additions) has stored it.
  */
 export type Acks = (typeof acksLevels)[number];
 

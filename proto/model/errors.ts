@@ -1,16 +1,18 @@
 /**
- * The closed table of operating errors. The gRPC mapping, the client's retry loop and
- * docs/errors.md are all derived from it; a code is added here or it does not exist.
- *
- * - `status`: the gRPC status code it travels as.
- * - `retriable`: the same request may succeed later, possibly at another broker.
- * - `outcome`: for a write, whether it may have been applied. `not-written` is definite: no consumer
- *   will ever see the record (promise A5).
+ * All error codes, and the error class that carries them. The gRPC status mapping, the client's
+ * retry policy and the error reference in the docs are derived from `errorTable`.
+ */
+
+/**
+ * Whether a failed write may have been applied. `not-written` is definite: no consumer will ever
+ * see the record (guarantee A5).
  */
 export type ErrorOutcome = 'not-written' | 'maybe-written';
 
 export interface ErrorSpec {
+  /** The gRPC status that carries the error. */
   readonly status: GrpcStatusName;
+  /** Whether the same request may succeed later, possibly on another broker. */
   readonly retriable: boolean;
   readonly outcome: ErrorOutcome;
   readonly meaning: string;
@@ -33,174 +35,254 @@ export type GrpcStatusName =
   | 'DATA_LOSS'
   | 'UNAUTHENTICATED';
 
-function refused(status: GrpcStatusName, meaning: string): ErrorSpec {
+/** Not applied, and a retry will not help. */
+function permanent(status: GrpcStatusName, meaning: string): ErrorSpec {
   return { status, retriable: false, outcome: 'not-written', meaning };
 }
-function later(status: GrpcStatusName, meaning: string): ErrorSpec {
+
+/** Not applied, but a retry may succeed. */
+function transient(status: GrpcStatusName, meaning: string): ErrorSpec {
   return { status, retriable: true, outcome: 'not-written', meaning };
 }
-function unsure(status: GrpcStatusName, meaning: string): ErrorSpec {
+
+/** Possibly applied, and a retry may succeed. */
+function indeterminate(status: GrpcStatusName, meaning: string): ErrorSpec {
   return { status, retriable: true, outcome: 'maybe-written', meaning };
 }
 
 export const errorTable = {
   // Leadership
-  NOT_LEADER: later('FAILED_PRECONDITION', 'This broker does not lead the partition.'),
-  FENCED_LEADER_EPOCH: later('FAILED_PRECONDITION', 'The request carries an older leader epoch.'),
-  UNKNOWN_LEADER_EPOCH: later(
-    'UNAVAILABLE',
-    'The request carries a leader epoch not yet known here.',
+  NOT_LEADER: transient('FAILED_PRECONDITION', 'This broker is not the leader of the partition.'),
+  FENCED_LEADER_EPOCH: transient(
+    'FAILED_PRECONDITION',
+    "The leader epoch in the request is older than the broker's.",
   ),
-  LEADER_NOT_AVAILABLE: later('UNAVAILABLE', 'The partition has no leader at present.'),
-  LEADERSHIP_LOST: unsure('ABORTED', 'The leader changed after the append and before the ack.'),
-  LEASE_LOST: later('UNAVAILABLE', 'The broker has lost touch with the controllers.'),
-  POSSIBLE_LOSS: later(
+  UNKNOWN_LEADER_EPOCH: transient(
     'UNAVAILABLE',
-    'Too many replicas lost storage: the partition waits for them.',
+    "The leader epoch in the request is newer than the broker's.",
+  ),
+  LEADER_NOT_AVAILABLE: transient('UNAVAILABLE', 'The partition currently has no leader.'),
+  LEADERSHIP_LOST: indeterminate(
+    'ABORTED',
+    'The leader changed after the append and before the ack.',
+  ),
+  LEASE_LOST: transient(
+    'UNAVAILABLE',
+    'The broker cannot reach the controllers and its lease has expired.',
+  ),
+  POSSIBLE_LOSS: transient(
+    'UNAVAILABLE',
+    'Too many replicas lost storage; the partition stays offline to avoid losing data.',
   ),
   // Durability
-  NOT_ENOUGH_REPLICAS: later(
+  NOT_ENOUGH_REPLICAS: transient(
     'UNAVAILABLE',
-    'The in-sync set is below min.insync.replicas; not appended.',
+    'The ISR is smaller than min.insync.replicas; the batch was not appended.',
   ),
-  NOT_ENOUGH_REPLICAS_AFTER_APPEND: unsure(
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND: indeterminate(
     'ABORTED',
-    'The batch is appended, and too few replicas are in sync for its acks.',
+    'The batch was appended, but too few replicas are in sync to acknowledge it.',
   ),
-  ACK_TIMEOUT: unsure('DEADLINE_EXCEEDED', 'The acknowledgement did not come in time.'),
-  SEMI_SYNC_TIMEOUT: unsure(
+  ACK_TIMEOUT: indeterminate(
     'DEADLINE_EXCEEDED',
-    'Fewer than k replicas had stored the record in time.',
+    'The write was not acknowledged within its timeout.',
   ),
-  SEMI_SYNC_OFF: refused(
+  SEMI_SYNC_TIMEOUT: indeterminate(
+    'DEADLINE_EXCEEDED',
+    'Fewer than semi.sync.replicas replicas stored the record within the timeout.',
+  ),
+  SEMI_SYNC_OFF: permanent(
     'FAILED_PRECONDITION',
-    'The topic refuses acks=semi-sync (semi.sync.replicas is 0).',
+    'The topic does not allow acks=semi-sync (semi.sync.replicas is 0).',
   ),
   // Records
-  CORRUPT_BATCH: refused('INVALID_ARGUMENT', 'A record batch whose bytes or checksum are wrong.'),
-  INVALID_RECORD: refused('INVALID_ARGUMENT', 'A record batch that breaks a rule of the format.'),
-  INVALID_TIMESTAMP: refused(
+  CORRUPT_BATCH: permanent(
     'INVALID_ARGUMENT',
-    'A timestamp more than an hour in the future, or one that cannot be right.',
+    'The record batch is malformed or fails its checksum.',
   ),
-  RECORD_TOO_LARGE: refused(
+  INVALID_RECORD: permanent(
     'INVALID_ARGUMENT',
-    'A batch above max.message.bytes, before or after decompression.',
+    'The record batch violates a rule of the record format.',
   ),
-  UNSUPPORTED_COMPRESSION: refused(
+  INVALID_TIMESTAMP: permanent(
     'INVALID_ARGUMENT',
-    'A compression codec that is not known or not installed.',
+    'A record timestamp is invalid or more than an hour in the future.',
+  ),
+  RECORD_TOO_LARGE: permanent(
+    'INVALID_ARGUMENT',
+    'The batch exceeds max.message.bytes, before or after decompression.',
+  ),
+  UNSUPPORTED_COMPRESSION: permanent(
+    'INVALID_ARGUMENT',
+    'The compression codec is unknown or not installed.',
   ),
   // Producers
-  OUT_OF_ORDER_SEQUENCE: refused('ABORTED', 'A sequence number that does not follow the last one.'),
+  OUT_OF_ORDER_SEQUENCE: permanent(
+    'ABORTED',
+    "The sequence number does not follow the producer's previous batch.",
+  ),
   DUPLICATE_SEQUENCE: {
     status: 'ABORTED',
     retriable: false,
     outcome: 'maybe-written',
-    meaning: 'A batch already stored whose first offset is no longer known.',
+    meaning: 'The batch is already stored, but its base offset is no longer known.',
   },
-  PRODUCER_FENCED: refused('FAILED_PRECONDITION', 'A newer epoch of this producer exists.'),
-  UNKNOWN_PRODUCER: refused(
+  PRODUCER_FENCED: permanent('FAILED_PRECONDITION', 'A newer epoch of this producer exists.'),
+  UNKNOWN_PRODUCER: permanent(
     'FAILED_PRECONDITION',
     'The producer id is unknown and its sequence is not 0.',
   ),
-  OFFSET_MISMATCH: refused('ABORTED', 'The conditional append expected another end of the log.'),
+  OFFSET_MISMATCH: permanent(
+    'ABORTED',
+    'The log end offset differs from the offset that the conditional append expected.',
+  ),
   // Reading
-  OFFSET_OUT_OF_RANGE: refused('OUT_OF_RANGE', 'The offset lies outside the retained log.'),
-  OFFSET_NOT_AVAILABLE: later('UNAVAILABLE', 'A new leader does not know its watermark yet.'),
-  NOT_CAUGHT_UP: later('UNAVAILABLE', 'This replica is behind the session token.'),
-  POSITION_LOST: refused('FAILED_PRECONDITION', 'The history at this position was cut off.'),
-  DAMAGED_LOG: later(
+  OFFSET_OUT_OF_RANGE: permanent('OUT_OF_RANGE', 'The offset lies outside the retained log.'),
+  OFFSET_NOT_AVAILABLE: transient(
+    'UNAVAILABLE',
+    'The new leader has not established its high watermark yet.',
+  ),
+  NOT_CAUGHT_UP: transient('UNAVAILABLE', 'This replica is behind the session token.'),
+  POSITION_LOST: permanent(
+    'FAILED_PRECONDITION',
+    'The log was truncated and no longer contains this position.',
+  ),
+  DAMAGED_LOG: transient(
     'DATA_LOSS',
-    'The stored bytes are damaged here; another replica may serve them.',
+    "This replica's data is corrupt; another replica may be able to serve it.",
   ),
   // Topics and configuration
-  UNKNOWN_TOPIC: refused('NOT_FOUND', 'No such topic, or not visible to this principal.'),
-  UNKNOWN_PARTITION: refused(
+  UNKNOWN_TOPIC: permanent(
     'NOT_FOUND',
-    'The topic has no such partition, or it is not hosted here.',
+    'The topic does not exist or is not visible to this principal.',
   ),
-  TOPIC_EXISTS: refused('ALREADY_EXISTS', 'A topic of this name exists.'),
-  INVALID_TOPIC: refused('INVALID_ARGUMENT', 'A topic name outside [a-zA-Z0-9._-]{1,249}.'),
-  INVALID_CONFIG: refused('INVALID_ARGUMENT', 'A setting that is unknown or outside its range.'),
-  INVALID_PARTITIONS: refused('INVALID_ARGUMENT', 'An impossible number of partitions.'),
-  INVALID_REPLICATION_FACTOR: refused(
+  UNKNOWN_PARTITION: permanent(
+    'NOT_FOUND',
+    'The partition does not exist or is not hosted on this broker.',
+  ),
+  TOPIC_EXISTS: permanent('ALREADY_EXISTS', 'A topic with this name already exists.'),
+  INVALID_TOPIC: permanent(
     'INVALID_ARGUMENT',
-    'A replication factor that the brokers cannot hold.',
+    'The topic name does not match [a-zA-Z0-9._-]{1,249}.',
   ),
-  INVALID_REASSIGNMENT: refused('INVALID_ARGUMENT', 'An impossible list of replicas.'),
-  INVALID_REQUEST: refused('INVALID_ARGUMENT', 'A request that breaks a rule of its message.'),
+  INVALID_CONFIG: permanent('INVALID_ARGUMENT', 'A setting is unknown or has an invalid value.'),
+  INVALID_PARTITIONS: permanent('INVALID_ARGUMENT', 'The partition count is invalid.'),
+  INVALID_REPLICATION_FACTOR: permanent(
+    'INVALID_ARGUMENT',
+    'The replication factor is invalid for the available brokers.',
+  ),
+  INVALID_REASSIGNMENT: permanent('INVALID_ARGUMENT', 'The replica list is invalid.'),
+  INVALID_REQUEST: permanent(
+    'INVALID_ARGUMENT',
+    'The request is malformed or has an invalid field.',
+  ),
   // Groups
-  UNKNOWN_GROUP: refused('NOT_FOUND', 'No such group.'),
-  UNKNOWN_MEMBER: refused('FAILED_PRECONDITION', 'The group does not know this member.'),
-  STALE_GENERATION: refused('FAILED_PRECONDITION', 'The group has gone on to a later generation.'),
-  GROUP_NOT_EMPTY: refused('FAILED_PRECONDITION', 'The group still has members.'),
-  NOT_COORDINATOR: later('FAILED_PRECONDITION', 'This broker does not coordinate the group.'),
-  COORDINATOR_LOADING: later(
+  UNKNOWN_GROUP: permanent('NOT_FOUND', 'The group does not exist.'),
+  UNKNOWN_MEMBER: permanent('FAILED_PRECONDITION', 'The member is not part of the group.'),
+  STALE_GENERATION: permanent(
+    'FAILED_PRECONDITION',
+    'The group has advanced to a newer generation.',
+  ),
+  GROUP_NOT_EMPTY: permanent('FAILED_PRECONDITION', 'The group still has members.'),
+  NOT_COORDINATOR: transient('FAILED_PRECONDITION', 'This broker does not coordinate the group.'),
+  COORDINATOR_LOADING: transient(
     'UNAVAILABLE',
-    'The coordinator is still reading the group log, or waits for another process of the same static member.',
+    'The coordinator is still loading the group log, or is waiting for another instance of the same static member.',
   ),
   // Controllers and membership
-  NOT_CONTROLLER: later('UNAVAILABLE', 'This controller is not the active one.'),
-  CONTROLLER_NOT_AVAILABLE: later('UNAVAILABLE', 'No active controller can be reached.'),
-  OUTCOME_UNKNOWN: unsure('UNAVAILABLE', 'The change was proposed and its outcome is not known.'),
-  STALE_BROKER_EPOCH: refused(
+  NOT_CONTROLLER: transient('UNAVAILABLE', 'This controller is not the active one.'),
+  CONTROLLER_NOT_AVAILABLE: transient('UNAVAILABLE', 'No active controller can be reached.'),
+  OUTCOME_UNKNOWN: indeterminate(
+    'UNAVAILABLE',
+    'The change was proposed, but it is unknown whether it was committed.',
+  ),
+  STALE_BROKER_EPOCH: permanent(
     'FAILED_PRECONDITION',
     'A later incarnation of this broker is registered.',
   ),
-  STALE_PARTITION_EPOCH: later('ABORTED', 'The partition has changed since the proposal was made.'),
-  INELIGIBLE_REPLICA: later(
+  STALE_PARTITION_EPOCH: transient(
+    'ABORTED',
+    'The partition has changed since the proposal was made.',
+  ),
+  INELIGIBLE_REPLICA: transient(
     'FAILED_PRECONDITION',
-    'A replica that may not join the in-sync set now.',
+    'The replica is not currently eligible to join the ISR.',
   ),
-  UNKNOWN_BROKER: refused('NOT_FOUND', 'No such broker.'),
-  BROKER_FENCED: later('UNAVAILABLE', 'The broker is fenced.'),
-  DUPLICATE_BROKER: later('ALREADY_EXISTS', 'Another live process holds this node id.'),
-  INVALID_VOTERS: refused('FAILED_PRECONDITION', 'A voter change that is not possible now.'),
-  CLUSTER_MISMATCH: refused('FAILED_PRECONDITION', 'A message of another cluster.'),
-  NODE_MISMATCH: refused('FAILED_PRECONDITION', 'A message meant for another node or incarnation.'),
-  UNSUPPORTED_VERSION: refused(
+  UNKNOWN_BROKER: permanent('NOT_FOUND', 'The broker is not registered.'),
+  BROKER_FENCED: transient('UNAVAILABLE', 'The broker is fenced.'),
+  DUPLICATE_BROKER: transient(
+    'ALREADY_EXISTS',
+    'Another running process is registered with this node ID.',
+  ),
+  INVALID_VOTERS: permanent('FAILED_PRECONDITION', 'The voter change is not currently possible.'),
+  CLUSTER_MISMATCH: permanent('FAILED_PRECONDITION', 'The message belongs to a different cluster.'),
+  NODE_MISMATCH: permanent(
+    'FAILED_PRECONDITION',
+    'The message is addressed to a different node or incarnation.',
+  ),
+  UNSUPPORTED_VERSION: permanent(
     'UNIMPLEMENTED',
-    'A protocol version or feature level not spoken here.',
+    'This node does not support the protocol version or feature level.',
   ),
-  STALE_METADATA: later('UNAVAILABLE', 'The metadata here has not reached the revision asked for.'),
+  STALE_METADATA: transient(
+    'UNAVAILABLE',
+    "This node's metadata has not reached the requested revision.",
+  ),
   // Storage
-  DISK_FULL: later('RESOURCE_EXHAUSTED', 'The disk is below its reserve; nothing was appended.'),
-  STORAGE_ERROR: unsure('UNAVAILABLE', 'The disk failed; the node is stopping.'),
+  DISK_FULL: transient(
+    'RESOURCE_EXHAUSTED',
+    'Free disk space is below the reserve; nothing was appended.',
+  ),
+  STORAGE_ERROR: indeterminate('UNAVAILABLE', 'The disk failed; the node is stopping.'),
   // Access
-  UNAUTHENTICATED: refused('UNAUTHENTICATED', 'No valid credentials.'),
-  PERMISSION_DENIED: refused('PERMISSION_DENIED', 'The principal may not do this.'),
+  UNAUTHENTICATED: permanent('UNAUTHENTICATED', 'Credentials are missing or invalid.'),
+  PERMISSION_DENIED: permanent(
+    'PERMISSION_DENIED',
+    'The principal is not authorized for this operation.',
+  ),
   // Transport
-  UNKNOWN_SERVICE: refused('NOT_FOUND', 'The server has no gRPC service of this name.'),
-  OVERLOADED: later('RESOURCE_EXHAUSTED', 'A bound of the server is reached; try again later.'),
-  MESSAGE_TOO_LARGE: refused('RESOURCE_EXHAUSTED', 'A message above the size limit.'),
-  DEADLINE_EXCEEDED: unsure('DEADLINE_EXCEEDED', 'The deadline passed.'),
-  CANCELLED: { ...unsure('CANCELLED', 'The caller gave up.'), retriable: false },
-  CONNECTION_LOST: unsure('UNAVAILABLE', 'The connection closed before the answer came.'),
-  SHUTTING_DOWN: later('UNAVAILABLE', 'The node is stopping and takes no new requests.'),
-  CLOSED: refused('CANCELLED', 'This object was closed.'),
+  UNKNOWN_SERVICE: permanent('NOT_FOUND', 'The server has no gRPC service of this name.'),
+  OVERLOADED: transient(
+    'RESOURCE_EXHAUSTED',
+    'The server has reached a resource limit; retry later.',
+  ),
+  MESSAGE_TOO_LARGE: permanent('RESOURCE_EXHAUSTED', 'The message exceeds the size limit.'),
+  DEADLINE_EXCEEDED: indeterminate('DEADLINE_EXCEEDED', 'The deadline passed.'),
+  CANCELLED: {
+    ...indeterminate('CANCELLED', 'The caller cancelled the request.'),
+    retriable: false,
+  },
+  CONNECTION_LOST: indeterminate(
+    'UNAVAILABLE',
+    'The connection closed before the response arrived.',
+  ),
+  SHUTTING_DOWN: transient('UNAVAILABLE', 'The node is shutting down and accepts no new requests.'),
+  CLOSED: permanent('CANCELLED', 'This object was closed.'),
   INTERNAL: {
-    ...unsure('INTERNAL', 'A defect of Highwater; the log of the node says more.'),
+    ...indeterminate('INTERNAL', "A bug in Highwater; see the node's log for details."),
     retriable: false,
   },
 } as const satisfies Record<string, ErrorSpec>;
 
 export type ErrorCode = keyof typeof errorTable;
 
-/** Facts beside the code: ids, epochs, ranges. Strings, so that they travel as ErrorInfo metadata. */
+/**
+ * Structured details such as IDs, epochs and ranges. Sent as strings in gRPC ErrorInfo metadata.
+ */
 export type ErrorFacts = Readonly<Record<string, string | number | bigint | boolean>>;
 
 export interface HighwaterErrorOptions {
   readonly facts?: ErrorFacts;
   readonly cause?: unknown;
-  /** Overrides the table where the thrower knows more, e.g. a timeout before anything was sent. */
+  /** Overrides the code's default outcome, e.g. for a timeout before anything was sent. */
   readonly outcome?: ErrorOutcome;
 }
 
-/** The one error type for operating errors. Thrown by gateways; cores return unions instead. */
+/** An operational error, identified by its `code`. */
 export class HighwaterError extends Error {
   override readonly name = 'HighwaterError';
   readonly code: ErrorCode;
+  /** Structured details, such as the topic, partition or epoch involved. */
   readonly facts: Readonly<Record<string, string>>;
   readonly outcome: ErrorOutcome;
 
@@ -223,7 +305,9 @@ export class HighwaterError extends Error {
     return this.outcome === 'maybe-written';
   }
 
-  /** Converts what was caught at an edge. A foreign error becomes INTERNAL and keeps its cause. */
+  /**
+   * Returns a HighwaterError unchanged, and wraps anything else as the cause of an INTERNAL error.
+   */
   static from(caught: unknown): HighwaterError {
     if (caught instanceof HighwaterError) return caught;
     const text = caught instanceof Error ? caught.message : String(caught);
@@ -231,17 +315,22 @@ export class HighwaterError extends Error {
   }
 }
 
-/** True if the text names a code of the table: the check for codes that arrive on a wire. */
+/** Validates an error code received over the network. */
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(errorTable, text);
 }
 
-/** What a broker answers of a partition that is gone, and of one that it has not heard of yet: the metadata tells which. */
+/**
+ * Brokers return these codes both for deleted partitions and for partitions that they have not
+ * learned of yet. Only the metadata can distinguish the two.
+ */
 export function isUnknownTopicOrPartition({ code }: { readonly code: string }): boolean {
   return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
 
-/** The same error for one who knows more than its maker: something before it may have been applied. */
+/**
+ * Copies an error with the outcome `maybe-written`, for when an earlier step may have been applied.
+ */
 export function asMaybeWritten({ code, message, facts, cause }: HighwaterError): HighwaterError {
   return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
 }

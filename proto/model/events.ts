@@ -1,4 +1,4 @@
-/** Kinds of events in the flight recorder: what controllers tell, and what an operator may ask for. */
+/** The kinds of cluster events that controllers record in the event journal. */
 export const eventKinds = [
   'cluster-formed',
   'controller-elected',
@@ -31,3 +31,18 @@ export const eventKinds = [
 ] as const;
 
 export type EventKind = (typeof eventKinds)[number];
+
+/** The position of an event in the event journal. Comparable across controllers. */
+export interface EventPosition {
+  readonly revision: number;
+  readonly sequence: number;
+}
+
+/**
+ * Orders events by revision, then by sequence. Each controller numbers its own events, but all
+ * events of one revision come from the same controller.
+ */
+export function isEventBefore(a: EventPosition, b: EventPosition): boolean {
+  if (a.revision !== b.revision) return a.revision < b.revision;
+  return a.sequence < b.sequence;
+}

@@ -1,6 +1,6 @@
 /**
- * Branded identities: a node id cannot be passed where a partition number is meant.
- * The constructors are the only places that brand, and they check the range.
+ * Branded ID types, so that a node ID cannot be passed where a partition number is expected. Values
+ * are branded only by the validating constructors below.
  */
 import { invariant } from './invariant.ts';
 
@@ -11,52 +11,57 @@ export type BrandedNumber<Name extends string> = number & { readonly [brand]: Na
 /** A string that only its own constructor can make. */
 export type BrandedString<Name extends string> = string & { readonly [brand]: Name };
 
-/** A node of the cluster, broker or controller; chosen by the operator, 1 or greater. */
+/** Identifies a broker or controller. Chosen by the operator; at least 1. */
 export type NodeId = BrandedNumber<'NodeId'>;
-/** The number of a partition inside its topic, from 0. */
+/** The zero-based index of a partition within its topic. */
 export type PartitionNumber = BrandedNumber<'PartitionNumber'>;
-/** Identity of a topic for ever; a topic of the same name created again has another id. */
+/** Identifies a topic. A topic that is deleted and recreated gets a new ID. */
 export type TopicId = BrandedString<'TopicId'>;
-/** Identity of a cluster, given at its formation. Nodes of other clusters are refused. */
+/** Assigned at bootstrap. Nodes reject peers with a different cluster ID. */
 export type ClusterId = BrandedString<'ClusterId'>;
-/** Identity of one data directory. An emptied disk gets another one (rule B4.9). */
+/** Identifies a data directory. A wiped disk gets a new ID (rule B4.9). */
 export type StorageId = BrandedString<'StorageId'>;
-/** One start of one process. Distinguishes a restarted broker from a delayed message of the old one. */
+/**
+ * Identifies one run of a process, so that delayed messages from an earlier run can be recognized.
+ */
 export type IncarnationId = BrandedString<'IncarnationId'>;
-/** An idempotent producer, given out from committed blocks and never reused (rule B6.1). */
+/**
+ * Identifies an idempotent producer. Allocated from committed blocks and never reused (rule B6.1).
+ */
 export type ProducerId = BrandedNumber<'ProducerId'>;
 
-const uuidForm = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
+const uuidPattern = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 
-/** True if the text is a lower-case UUID, the only spelling that ids use. */
+/** IDs are always written as lower-case UUIDs. */
 export function isUuid(text: string): boolean {
-  return uuidForm.test(text);
+  return uuidPattern.test(text);
 }
 
-function whole(value: number, least: number, what: string): number {
-  // The sentence is made only when it is said: this runs several times for every batch.
-  if (Number.isSafeInteger(value) && value >= least) return value;
-  invariant(false, `${what} is a whole number of ${least} or more, not ${value}`);
+/** Returns `value` if it is a safe integer of at least `min`. `name` appears in the error. */
+export function checkInteger(value: number, min: number, name: string): number {
+  // This runs several times per batch, so build the message only on failure.
+  if (Number.isSafeInteger(value) && value >= min) return value;
+  invariant(false, `${name} is an integer of at least ${min}, not ${value}`);
 }
 
-export const nodeId = (value: number): NodeId => whole(value, 1, 'a node id') as NodeId;
+export const nodeId = (value: number): NodeId => checkInteger(value, 1, 'a node id') as NodeId;
 export const partitionNumber = (value: number): PartitionNumber =>
-  whole(value, 0, 'a partition number') as PartitionNumber;
+  checkInteger(value, 0, 'a partition number') as PartitionNumber;
 export const producerId = (value: number): ProducerId =>
-  whole(value, 0, 'a producer id') as ProducerId;
+  checkInteger(value, 0, 'a producer id') as ProducerId;
 
-function uuid(text: string, what: string): string {
+function checkUuid(text: string, name: string): string {
   if (isUuid(text)) return text;
-  invariant(false, `${what} is a lower-case UUID, not ${JSON.stringify(text)}`);
+  invariant(false, `${name} is a lower-case UUID, not ${JSON.stringify(text)}`);
 }
 
-export const topicId = (text: string): TopicId => uuid(text, 'a topic id') as TopicId;
-export const clusterId = (text: string): ClusterId => uuid(text, 'a cluster id') as ClusterId;
-export const storageId = (text: string): StorageId => uuid(text, 'a storage id') as StorageId;
+export const topicId = (text: string): TopicId => checkUuid(text, 'a topic id') as TopicId;
+export const clusterId = (text: string): ClusterId => checkUuid(text, 'a cluster id') as ClusterId;
+export const storageId = (text: string): StorageId => checkUuid(text, 'a storage id') as StorageId;
 export const incarnationId = (text: string): IncarnationId =>
-  uuid(text, 'an incarnation id') as IncarnationId;
+  checkUuid(text, 'an incarnation id') as IncarnationId;
 
-/** Whether both have the same members, in any order. */
+/** Whether two lists contain the same nodes, in any order. */
 export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((node) => b.includes(node));
 }

@@ -1,159 +1,207 @@
-/**
- * Every bound of the system, each with its reason. A queue without a bound here does not exist;
- * what happens when a bound is reached is said beside it.
- */
+/** System-wide limits, with the reason for each and what happens when it is reached. */
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
 export const limits = {
-  /** Largest record batch a topic may allow; below gRPC's message limit with room for the header. */
+  // Message sizes
+
+  /** The largest record batch that a topic can allow. It must fit in one gRPC message. */
   maxBatchBytes: 8 * MiB,
-  /** A message to a client that allows no more: below 4 MiB, the default limit of foreign gRPC clients. */
+  /** Default size limit of a message to a client. Stock gRPC clients accept up to 4 MiB. */
   maxClientMessageBytes: 4 * MiB - 64 * KiB,
-  /** Largest gRPC message a server takes; a larger one is MESSAGE_TOO_LARGE before it is buffered. */
+  /** The server rejects a larger gRPC message before buffering it. */
   maxRpcMessageBytes: 16 * MiB,
-  /** A message of this size waits for nothing more; smaller ones cost per message. */
+  /**
+   * A message of this size is sent without waiting for more data. Smaller ones are less efficient.
+   */
   targetRpcMessageBytes: 512 * KiB,
   /**
-   * Batches that wait already fill a message or a frame up to this: those of many partitions then pay for as
-   * few messages as full batches do. More would leave the processor's cache between copy and checksum.
+   * Queued batches are coalesced into messages or frames of up to this size, so many small batches
+   * cost as few messages as full ones. More would leave the CPU cache between copy and checksum.
    */
   maxCoalescedBytes: 1 * MiB,
-  /** HTTP/2 windows. Above about 3 MiB in both directions of one connection Node's http2 dead-locks. */
+
+  // gRPC connections and calls
+
+  /** HTTP/2 flow-control window. Node's http2 deadlocks above about 3 MiB in both directions. */
   rpcWindowBytes: 1 * MiB,
-  /** Concurrent streams on one gRPC connection; more are refused by HTTP/2 itself. */
+  /** Concurrent streams per gRPC connection. HTTP/2 itself rejects more. */
   maxRpcStreamsPerConnection: 256,
-  /** Time that the messages of all callers take in a turn of the event loop; the rest waits for the next. */
+  /**
+   * Time spent on client messages per event-loop tick. Remaining messages wait for the next tick.
+   */
   rpcTimeSliceMs: 25,
   /**
-   * Memory of the unanswered unary requests of one connection; beyond it one that is not small is OVERLOADED. The
-   * names of the topics that it watches may take as much again.
+   * Memory of the in-flight unary requests of one connection. Above this, all but small requests
+   * fail with OVERLOADED. The topic names that the connection watches may use the same amount.
    */
   maxRpcConnectionRequestBytes: 64 * MiB,
-  /** Updates of the metadata that one connection has not read; beyond it its streams wait, or are OVERLOADED. */
+  /**
+   * Unread metadata updates per connection. Above this, its streams wait or fail with OVERLOADED.
+   */
   maxConnectionUpdateBytes: 32 * MiB,
-  /** A request that is small: taken whatever its connection holds. */
+  /** Requests up to this size are exempt from the per-connection memory limit. */
   maxRpcSmallRequestBytes: 1 * KiB,
-  /** gRPC connections of one server; more are closed at once. */
+  /** gRPC connections per server. Further connections are closed immediately. */
   maxRpcConnections: 4096,
-  /** Unsent bytes of one gRPC stream before `send` says to wait. */
+  /** Unsent bytes per gRPC stream at which `send` signals backpressure. */
   maxRpcStreamBufferBytes: 4 * MiB,
-  /** Server-enforced deadline of a unary call that asked for none or for more. */
+  /** The server caps the deadline of a unary call at this value, and uses it as the default. */
   maxRpcUnaryDeadlineMs: 120_000,
-  /** How long a server may take to accept a stream before its caller gives up. */
+  /** How long a client waits for the server to accept a stream. */
   maxRpcOpenMs: 10_000,
-  /** gRPC connections of one remote address; more are closed at once. */
+  /** gRPC connections per remote address. Further connections are closed immediately. */
   maxRpcConnectionsPerAddress: 1024,
-  /** A TLS handshake that takes longer is ended: it holds one of the connections. */
+  /** TLS handshake timeout. An unfinished handshake occupies a connection slot. */
   maxRpcHandshakeMs: 10_000,
-  /** Silence on a gRPC connection after which it is probed, and how long the answer may take. */
+  /** The interval between keepalive pings, and how long to wait for each acknowledgement. */
   rpcKeepaliveMs: 10_000,
   rpcKeepaliveTimeoutMs: 5_000,
-  /** A gRPC connection without a call is closed after so long. */
+  /** A gRPC connection without calls is closed after this time. */
   maxRpcConnectionIdleMs: 600_000,
-  /** Bytes of messages that a gRPC server has received in part or not yet handed over, all calls together. */
+  /** Bytes of partial or undelivered request messages across all calls of a server. */
   maxRpcReceiveBytes: 128 * MiB,
-  /** Calls for health of callers that are not known; above the number of connections, so that each may have one. */
+  /** Open health calls by unauthenticated clients. Large enough for one per connection. */
   maxRpcUnauthenticatedCalls: 5120,
   /**
-   * Calls that begin in one turn of the event loop on connections without a known caller. Beyond `all` of them
-   * together, a connection that has begun more than `own` is closed: first who floods, then who does so from many.
+   * Flood thresholds for calls that unauthenticated connections start in one event-loop tick. Once
+   * there are more than `total`, a connection that started more than `perConnection` is closed. The
+   * first tier stops a few flooding connections, the second a flood spread over many.
    */
   maxRpcUnauthenticatedCallsPerTick: [
-    { all: 512, own: 8 },
-    { all: 1024, own: 1 },
+    { total: 512, perConnection: 8 },
+    { total: 1024, perConnection: 1 },
   ],
-  /** Bytes that a stranger's call may send, and inflate to. */
+  /** Bytes that an unauthenticated call may send, before and after decompression. */
   maxRpcUnauthenticatedBytes: 1 * KiB,
-  /** Bytes of answers that callers have not read, all calls together; beyond it who has left most of them is ended. */
+  /**
+   * Unread response bytes across all calls. Above this, the server cancels calls on the connection
+   * with the largest backlog.
+   */
   maxRpcUnreadResponseBytes: 128 * MiB,
-  /** Bytes read from the disks and not sent; beyond it a stream reads a message at a time, and a fetch waits no more. */
+
+  // Produce and fetch
+
+  /**
+   * Bytes read from disk but not yet sent. Above this, a fetch stream reads one message at a time
+   * and a unary fetch stops waiting for more data.
+   */
   maxUnsentReadBytes: 64 * MiB,
   /**
-   * Batches that wait for their acknowledgement, all producers together; beyond it streams of a connection that has
-   * more than an equal share of this are not read.
+   * Batches awaiting acknowledgement across all producers. Above this, the broker pauses the
+   * streams of connections that have more than an equal share.
    */
   pendingWritesPauseThreshold: 32_768,
-  /** Beyond it, what such a connection still brings is OVERLOADED. Room for 200 messages to 1,000 partitions each. */
+  /**
+   * Above this, further writes from those connections fail with OVERLOADED. Sized for 200 requests
+   * of 1,000 partitions each.
+   */
   maxPendingWrites: 262_144,
-  /** Payload of one frame between nodes: a batch of the largest size and its neighbours. */
+
+  // Peer links
+
+  /** Payload of one frame between nodes. Fits a maximum-size batch plus coalesced ones. */
   maxLinkFrameBytes: 16 * MiB,
   /** Header of one frame between nodes. */
   maxLinkHeaderBytes: 1 * MiB,
-  /** Partitions that one replication frame tells of: its header holds twice as many. More go into the next. */
+  /**
+   * Partitions per replication frame; the rest go in the next. The header could fit twice as many.
+   */
   maxLinkFrameEntries: 5_000,
-  /** Credit of one logical stream of a link: bytes in flight not yet consumed by the receiver. */
+  /** Flow-control credit per link stream: bytes sent but not yet consumed by the receiver. */
   linkStreamCreditBytes: 16 * MiB,
-  /** Unsent bytes of one link over all streams; beyond it the link is closed as stuck. */
+  /**
+   * Unsent bytes across all streams of a link. Above this, the link is considered stuck and closed.
+   */
   maxLinkBufferBytes: 64 * MiB,
-  /** Logical streams on one link; more are refused by closing the link. */
+  /** Logical streams per link. Opening more closes the link. */
   maxLinkStreams: 64,
-  /** Calls that wait for an answer on one stream of a link, at each side; more are OVERLOADED. */
+  /** In-flight requests per link stream, on each side. Further requests fail with OVERLOADED. */
   maxLinkRequests: 1024,
-  /** Connections that one node accepts on its peer port; more are closed at once. */
+  /** Connections on a node's peer port. Further connections are closed immediately. */
   maxLinkConnections: 1024,
-  /** Those of one remote address; more are closed at once. */
+  /** Peer-port connections per remote address. Further connections are closed immediately. */
   maxLinkConnectionsPerAddress: 256,
-  /** A connection that has not said hello by then is closed: port scanners and HTTP clients. */
+  /** Handshake timeout on the peer port. It disconnects port scanners and stray HTTP clients. */
   maxLinkHelloMs: 5_000,
-  /** Elements of one repeated field in a message from outside; more is INVALID_REQUEST. */
+
+  // Request contents
+
+  /** Elements per repeated field of a decoded message. More fails with INVALID_REQUEST. */
   maxRepeatedElements: 20_000,
-  /** Partitions that one stream of reads follows, and that a message about a group or a reader names. */
+  /** Partitions per fetch stream, and per message that lists those of a group or reader. */
   maxReadPartitions: 100_000,
-  /** Partitions that all streams of reads of one connection follow; the stream that asks for more is OVERLOADED. */
+  /**
+   * Partitions across the fetch streams of a connection. A stream that adds more gets OVERLOADED.
+   */
   maxConnectionReadPartitions: 200_000,
   /**
-   * Groups of one partition of the internal topic, which has 16: its leader keeps them all in memory, and reads them
-   * before it answers. One more is INVALID_REQUEST; those that the log has are read and go on, however many.
+   * Groups per partition of the groups topic, which has 16. The leader loads them all into memory
+   * before serving. Creating more fails with INVALID_REQUEST, but existing groups always load.
    */
   maxShardGroups: 5_000,
-  /** Messages inside one message from outside, at all depths; more is INVALID_REQUEST. */
+  /** Nested messages in one decoded message, at any depth. More fails with INVALID_REQUEST. */
   maxNestedMessages: 400_000,
   /**
-   * Texts, byte strings and numbers in lists inside one such message; more is INVALID_REQUEST. A field may come again
-   * and again, and the last counts. Five for each nested message, or for each replica of a cluster.
+   * Strings, byte fields and list elements in one decoded message, counting every repetition of a
+   * field. More fails with INVALID_REQUEST. Allows five per nested message or cluster replica.
    */
   maxMessageValues: 2_000_000,
-  /** Texts in lists and keys of maps inside one such message that are too long to be hashed; more is INVALID_REQUEST. */
+  /**
+   * List strings and map keys in one decoded message that are too long for V8 to hash by content.
+   * More fails with INVALID_REQUEST.
+   */
   maxMessageLongNames: 16,
-  /** The id of a node. */
   maxNodeId: 2_147_483_647,
-  /** Ids chosen by clients: group, member, client and request ids. */
+  /** Length of IDs chosen by clients: group, member, client and request IDs. */
   maxClientIdBytes: 255,
-  /** Topic names, as Kafka's. */
+  /** The same as in Kafka. */
   maxTopicNameBytes: 249,
-  /** Replicas of a partition, while a reassignment runs the old and the new ones together. */
+
+  // Cluster size and controller
+
+  /** Replicas per partition, counting both old and new replicas during a reassignment. */
   maxReplicationFactor: 32,
-  /** Partitions of one topic. */
   maxTopicPartitions: 100_000,
   /**
-   * Partitions and replicas of all topics together; more are refused. The registration of a broker may be one
-   * change with a record for each of its partitions, which has to stay below `quorumPendingBytesMax`; the snapshot
-   * of a quorum has a bound too.
+   * Partitions and replicas across all topics. A broker registration can be a single change with
+   * one record per partition, which must fit in `maxQuorumPendingBytes`. The size of a quorum
+   * snapshot is limited too.
    */
   maxClusterPartitions: 120_000,
   maxClusterReplicas: 400_000,
   /** Partitions that one change may create: it is one entry of the quorum log. */
   maxChangePartitions: 10_000,
-  /** Applied changes whose answers are remembered for a retry; the oldest is forgotten first. */
+  /**
+   * Applied changes whose responses are kept to deduplicate retries. The oldest is evicted first.
+   */
   maxRememberedRequests: 10_000,
-  /** Answer kept for one applied change. */
+  /** Size of one such response. */
   maxRememberedResponseBytes: 1024,
-  /** Committed changes kept in memory for metadata streams; a subscriber further behind gets a snapshot. */
+  /**
+   * Recent changes kept in memory for metadata streams. A subscriber further behind gets a
+   * snapshot.
+   */
   maxMetadataHistoryBytes: 16 * MiB,
-  /** Events kept by the flight recorder; the oldest is dropped first. */
+  /** Size of the event journal. The oldest events are dropped first. */
   maxEventJournalBytes: 8 * MiB,
-  /** Changes and reads of one controller that wait for the quorum; beyond it they are OVERLOADED. */
+  /** Changes and reads waiting for the quorum on a controller. More fail with OVERLOADED. */
   maxQuorumPendingBytes: 16 * MiB,
-  /** Memory of the clients' changes that a controller has not answered; beyond it a large one is OVERLOADED. */
+  /**
+   * Memory of in-flight client changes on a controller. Above this, large ones fail with
+   * OVERLOADED.
+   */
   maxForwardedBytes: 32 * MiB,
-  /** Records are decompressed to at most this many bytes per batch. */
+
+  // Records and producers
+
+  /** Decompressed size of one batch. */
   maxDecompressedBytes: 64 * MiB,
-  /** And to at most this many times their compressed size. */
+  /** Decompressed size of a batch divided by its compressed size. */
   maxDecompressionRatio: 1024,
-  /** Batches of one producer in flight on one partition, as Kafka's (rule B6.5). */
+  /** In-flight batches per producer and partition, the same as in Kafka (rule B6.5). */
   maxProducerInFlight: 5,
-  /** Batches remembered per producer and partition to answer duplicates (rule B6.2). */
+  /** Batches remembered per producer and partition to detect duplicates (rule B6.2). */
   producerBatchesRemembered: 5,
   /** How far ahead of the wall clock a record's timestamp may be. */
   maxTimestampAheadMs: 3_600_000,

@@ -1,26 +1,25 @@
-/** What somebody may have meant who typed a word that is none. */
+/** "Did you mean" suggestions for mistyped names. */
 
-/** So many letters may be wrong, missing or too many. */
-const differencesMax = 2;
+const maxEditDistance = 2;
 
-/** The nearest of the words: one that is at most two letters away, or one that begins alike. */
+/** Returns the closest word within two edits, or else one that `typed` abbreviates or extends. */
 export function nearestWord(typed: string, words: readonly string[]): string | undefined {
-  const near = words
-    .map((word) => ({ word, differences: differencesBetween(typed, word) }))
-    .filter(({ differences }) => differences <= differencesMax)
-    .toSorted((a, b) => a.differences - b.differences);
+  const candidates = words
+    .map((word) => ({ word, distance: editDistance(typed, word) }))
+    .filter(({ distance }) => distance <= maxEditDistance)
+    .toSorted((a, b) => a.distance - b.distance);
   return (
-    near[0]?.word ?? words.find((word) => isBeginning(typed, word) || isBeginning(word, typed))
+    candidates[0]?.word ?? words.find((word) => isPrefix(typed, word) || isPrefix(word, typed))
   );
 }
 
-function isBeginning(part: string, whole: string): boolean {
-  return part !== '' && whole.startsWith(part);
+function isPrefix(prefix: string, text: string): boolean {
+  return prefix !== '' && text.startsWith(prefix);
 }
 
-/** How many letters have to be put in, taken out or replaced. */
-function differencesBetween(a: string, b: string): number {
-  if (Math.abs(a.length - b.length) > differencesMax) return Number.POSITIVE_INFINITY;
+/** The Levenshtein distance, or Infinity if the lengths alone rule out a match. */
+function editDistance(a: string, b: string): number {
+  if (Math.abs(a.length - b.length) > maxEditDistance) return Number.POSITIVE_INFINITY;
   let row = Array.from({ length: b.length + 1 }, (_, column) => column);
   for (let at = 1; at <= a.length; at++) {
     const next = [at];

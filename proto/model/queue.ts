@@ -1,19 +1,23 @@
 /**
- * First in, first out, for what holds many bytes: a place lets go of its item the moment that is taken,
- * and a store that was outgrown holds nothing. An array that is shifted now and then keeps what was taken
- * for a while, and a store that it left behind, grown old, keeps alive all that it held when it was left.
+ * FIFO collections that release their items promptly, for items that hold large buffers.
  *
- * Each partition has several, mostly with one item or none: those need no store at all.
+ * Arrays and Maps can keep removed items alive: an outgrown backing store that has reached V8's old
+ * generation retains its contents until the next major GC. These collections clear each slot on
+ * removal, and clear a backing store before abandoning it.
  */
 
-const placesMin = 8;
-const noPlaces: undefined[] = [];
+const minCapacity = 8;
+const noSlots: undefined[] = [];
 
+/**
+ * A ring-buffer queue. Each partition has several queues, mostly with zero or one item, so the
+ * first item is stored inline and needs no backing array.
+ */
 export class Queue<Item> {
   #length = 0;
   #oldest: Item | undefined;
-  /** The others, in a ring of 2ⁿ places; none before there were two items. */
-  #places: (Item | undefined)[] = noPlaces;
+  /** The items after the oldest, in a ring whose size is a power of two. */
+  #slots: (Item | undefined)[] = noSlots;
   #first = 0;
 
   get length(): number {
@@ -23,13 +27,13 @@ export class Queue<Item> {
   /** The item at a position, counted from the oldest. */
   at(position: number): Item | undefined {
     if (position < 0 || position >= this.#length) return undefined;
-    return position === 0 ? this.#oldest : this.#places[this.#placeOf(position)];
+    return position === 0 ? this.#oldest : this.#slots[this.#slotIndex(position)];
   }
 
   push(item: Item): void {
     const position = this.#length;
-    if (position > 0 && position > this.#places.length)
-      this.#move(Math.max(placesMin, this.#places.length * 2));
+    if (position > 0 && position > this.#slots.length)
+      this.#resize(Math.max(minCapacity, this.#slots.length * 2));
     this.#length++;
     this.#put(position, item);
   }
@@ -39,19 +43,19 @@ export class Queue<Item> {
     if (position >= 0 && position < this.#length) this.#put(position, item);
   }
 
-  /** Takes the oldest. */
+  /** Removes and returns the oldest item. */
   shift(): Item | undefined {
     if (this.#length <= 1) return this.pop();
     const item = this.#oldest;
     this.#oldest = this.at(1);
     this.#put(1, undefined);
-    this.#first = this.#placeOf(2);
+    this.#first = this.#slotIndex(2);
     this.#length--;
     this.#shrink();
     return item;
   }
 
-  /** Takes the newest. */
+  /** Removes and returns the newest item. */
   pop(): Item | undefined {
     if (this.#length === 0) return undefined;
     const item = this.at(this.#length - 1);
@@ -62,8 +66,8 @@ export class Queue<Item> {
 
   clear(): void {
     this.#oldest = undefined;
-    this.#places.fill(undefined);
-    this.#places = noPlaces;
+    this.#slots.fill(undefined);
+    this.#slots = noSlots;
     this.#first = 0;
     this.#length = 0;
   }
@@ -76,32 +80,95 @@ export class Queue<Item> {
     return items;
   }
 
-  /** All that are here now, oldest first. */
+  /** Iterates over a snapshot of the items, oldest first. */
   [Symbol.iterator](): IterableIterator<Item> {
     return this.slice().values();
   }
 
   #put(position: number, item: Item | undefined): void {
     if (position === 0) this.#oldest = item;
-    else this.#places[this.#placeOf(position)] = item;
+    else this.#slots[this.#slotIndex(position)] = item;
   }
 
-  #placeOf(position: number): number {
-    return (this.#first + position - 1) & (this.#places.length - 1);
+  #slotIndex(position: number): number {
+    return (this.#first + position - 1) & (this.#slots.length - 1);
   }
 
-  /** A queue that was long once and is short again gives the places back. */
+  /** Frees most of a large ring once it is nearly empty. */
   #shrink(): void {
-    const { length } = this.#places;
-    if (length > 1024 && this.#length * 8 < length) this.#move(length / 4);
+    const { length } = this.#slots;
+    if (length > 1024 && this.#length * 8 < length) this.#resize(length / 4);
   }
 
-  #move(count: number): void {
-    const places = Array.from<Item | undefined>({ length: count });
+  #resize(capacity: number): void {
+    const slots = Array.from<Item | undefined>({ length: capacity });
     for (let position = 1; position < this.#length; position++)
-      places[position - 1] = this.at(position);
-    this.#places.fill(undefined);
-    this.#places = places;
+      slots[position - 1] = this.at(position);
+    this.#slots.fill(undefined);
+    this.#slots = slots;
     this.#first = 0;
+  }
+}
+
+/**
+ * Assigns consecutive sequence numbers to items that are removed in roughly the same order, such as
+ * in-flight requests.
+ */
+export class SequenceMap<Item extends object> {
+  /**
+   * Starts at sequence `#first`. A removed item leaves a hole until all earlier ones are removed.
+   */
+  readonly #items = new Queue<Item | undefined>();
+  #first = 1;
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The sequence number of the oldest item, or `next` if the map is empty. */
+  get oldest(): number {
+    return this.#first;
+  }
+
+  /** The sequence number that the next item will get, starting at 1. */
+  get next(): number {
+    return this.#first + this.#items.length;
+  }
+
+  /** Adds an item and returns its sequence number. */
+  add(item: Item): number {
+    const sequence = this.next;
+    this.#items.push(item);
+    this.#size++;
+    return sequence;
+  }
+
+  get(sequence: number): Item | undefined {
+    return this.#items.at(sequence - this.#first);
+  }
+
+  /** Removes and returns the item, if it is present. */
+  take(sequence: number): Item | undefined {
+    const item = this.get(sequence);
+    if (item === undefined) return undefined;
+    this.#items.set(sequence - this.#first, undefined);
+    this.#size--;
+    while (this.#items.length > 0 && this.#items.at(0) === undefined) {
+      this.#items.shift();
+      this.#first++;
+    }
+    return item;
+  }
+
+  /** The remaining items, oldest first. */
+  values(): Item[] {
+    return this.#items.slice().filter((item) => item !== undefined);
+  }
+
+  clear(): void {
+    this.#first = this.next;
+    this.#items.clear();
+    this.#size = 0;
   }
 }

@@ -1,17 +1,21 @@
-/** What a request keeps in memory while it is worked on: two bytes on the wire can be an object (row F30). */
+/**
+ * Estimates the heap usage of a decoded request. Its wire size is a poor measure, because two bytes
+ * can decode to a whole object (rule F30).
+ */
 
-/** A message in a list, and what a handler keeps for it until the answer, roughly. */
+/** Rough cost of one message in a list, including the state that a handler keeps for it. */
 const messageBytes = 512;
 const scalarBytes = 16;
 
-/** Of a decoded request, beside its own bytes. */
+/** The estimate excludes the encoded request itself. */
 export function estimateDecodedBytes(value: unknown): number {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return 0;
   if (value instanceof Map) return value.size * messageBytes;
   let bytes = 0;
   if (Array.isArray(value)) {
-    for (const one of value)
-      bytes += typeof one === 'object' ? messageBytes + estimateDecodedBytes(one) : scalarBytes;
+    for (const element of value)
+      bytes +=
+        typeof element === 'object' ? messageBytes + estimateDecodedBytes(element) : scalarBytes;
   } else for (const field of Object.values(value)) bytes += estimateDecodedBytes(field);
   return bytes;
 }

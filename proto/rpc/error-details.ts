@@ -1,14 +1,12 @@
 /**
- * The bytes of `grpc-status-details-bin`: a google.rpc.Status with one google.rpc.ErrorInfo, so that
- * a client in any language reads the code of an error without matching text.
+ * The codec of the `grpc-status-details-bin` trailer: a google.rpc.Status with one
+ * google.rpc.ErrorInfo. It lets a client in any language read the error code without parsing text.
  *
  * | message | field | meaning |
  * |---|---|---|
  * | Status | 1 code, 2 message, 3 details (repeated Any) | as google/rpc/status.proto |
  * | Any | 1 type_url, 2 value | google.protobuf.Any |
  * | ErrorInfo | 1 reason, 2 domain, 3 metadata (map) | reason is the code of the error table |
- *
- * Decoding takes bytes from outside: anything malformed reads as "no details".
  */
 import protobuf from 'protobufjs/minimal.js';
 
@@ -22,8 +20,8 @@ export interface ErrorInfo {
 }
 
 const errorInfoUrl = 'type.googleapis.com/google.rpc.ErrorInfo';
-/** More entries than this in one error are dropped: a hostile peer must not fill the memory. */
-const metadataEntriesMax = 64;
+/** Further entries are dropped, to limit the memory that a hostile peer can use. */
+const maxMetadataEntries = 64;
 
 /** Encodes a status with its ErrorInfo. */
 export function encodeErrorDetails(code: number, message: string, info: ErrorInfo): Buffer {
@@ -39,12 +37,12 @@ export function encodeErrorDetails(code: number, message: string, info: ErrorInf
   return Buffer.from(status.finish());
 }
 
-/** The first ErrorInfo of the details, if there is one. */
+/** Returns the first ErrorInfo, or undefined if there is none or the bytes are malformed. */
 export function decodeErrorDetails(bytes: Uint8Array): ErrorInfo | undefined {
   try {
     return findErrorInfo(bytes);
   } catch {
-    return undefined; // Malformed bytes of a peer say no more than absent ones.
+    return undefined;
   }
 }
 
@@ -71,7 +69,7 @@ function readErrorInfo(bytes: Uint8Array): ErrorInfo {
     const tag = reader.uint32();
     if (tag === 10) reason = reader.string();
     else if (tag === 18) domain = reader.string();
-    else if (tag === 26 && metadata.size < metadataEntriesMax) {
+    else if (tag === 26 && metadata.size < maxMetadataEntries) {
       const entry = readPair(reader.bytes());
       metadata.set(entry.first.toString('utf8'), entry.second.toString('utf8'));
     } else reader.skipType(tag & 7);
@@ -79,7 +77,7 @@ function readErrorInfo(bytes: Uint8Array): ErrorInfo {
   return { reason, domain, metadata };
 }
 
-/** A message of two length-delimited fields 1 and 2: both Any and a map entry. */
+/** Reads length-delimited fields 1 and 2, the shape of both `Any` and a map entry. */
 function readPair(bytes: Uint8Array): { readonly first: Buffer; readonly second: Buffer } {
   const reader = Reader.create(bytes);
   let first = Buffer.alloc(0);

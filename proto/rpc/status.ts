@@ -1,10 +1,10 @@
 /**
- * Errors as they travel: a status code, a text and the details that carry the error's own code, its
- * facts and its outcome. What comes without details (a proxy, a foreign server, the library itself)
- * is mapped to the table by its status code, and may have been applied unless it surely was not sent.
+ * Converts between HighwaterError and gRPC statuses. The status details carry the error's code,
+ * facts and outcome, so these survive the round trip. Any other exception reaches the client only
+ * as INTERNAL, without its message (rule F26).
  *
- * Invariant: a HighwaterError that goes through `statusOf` and `errorOf` keeps code, message, facts
- * and outcome. What is not a HighwaterError tells the caller nothing but INTERNAL (rule F26).
+ * A status without Highwater details comes from a proxy, another server or grpc-js itself, and is
+ * mapped by its numeric code.
  */
 import {
   type ErrorCode,
@@ -16,7 +16,7 @@ import {
 } from '../model/errors.ts';
 import { decodeErrorDetails, encodeErrorDetails } from './error-details.ts';
 
-/** The end of a call on the wire. `code` 0 is success. */
+/** The final status of a call. Code 0 is success. */
 export interface RpcStatus {
   readonly code: number;
   readonly message: string;
@@ -24,17 +24,16 @@ export interface RpcStatus {
   readonly details?: Buffer | undefined;
 }
 
-/** An orderly end. */
 export const okStatus: RpcStatus = { code: 0, message: '' };
 
 const domain = 'highwater';
-/** Beside the facts in ErrorInfo's metadata; no fact may have this name. */
+/** The ErrorInfo metadata key of the outcome. No fact may use this name. */
 const outcomeKey = 'outcome';
 /**
- * Longer texts are cut: status and details travel in HTTP/2 headers, of which clients in other languages take 8 KiB,
- * and there each byte that is not ASCII is three.
+ * Longer strings are truncated. A status travels in HTTP/2 headers, which many clients limit to 8
+ * KiB, and percent-encoding triples each non-ASCII byte.
  */
-const textBytesMax = 1024;
+const maxTextBytes = 1024;
 
 const statusNumbers: Readonly<Record<GrpcStatusName, number>> = {
   CANCELLED: 1,
@@ -54,7 +53,7 @@ const statusNumbers: Readonly<Record<GrpcStatusName, number>> = {
   UNAUTHENTICATED: 16,
 };
 
-/** What a status without details of ours means. */
+/** Error codes for statuses that have no Highwater details. */
 const foreignCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>([
   [1, 'CANCELLED'],
   [3, 'INVALID_REQUEST'],
@@ -66,13 +65,15 @@ const foreignCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>(
   [16, 'UNAUTHENTICATED'],
 ]);
 
-/** The status of anything that a handler threw. */
+/** Converts anything that a handler threw to a status. */
 export function errorToStatus(thrown: unknown): RpcStatus {
   const error =
     thrown instanceof HighwaterError ? thrown : new HighwaterError('INTERNAL', 'internal error');
   const code = statusNumbers[errorTable[error.code].status];
-  const message = cut(error.message);
-  const metadata = new Map(Object.entries(error.facts).map(([key, value]) => [key, cut(value)]));
+  const message = truncate(error.message);
+  const metadata = new Map(
+    Object.entries(error.facts).map(([key, value]) => [key, truncate(value)]),
+  );
   metadata.set(outcomeKey, error.outcome);
   return {
     code,
@@ -82,8 +83,8 @@ export function errorToStatus(thrown: unknown): RpcStatus {
 }
 
 /**
- * The error of a status that is not success. `wasSent` false: it is certain that no byte of the
- * request left this process, so nothing was written.
+ * Converts a non-OK status to an error. `wasSent` is false only if no byte of the request left this
+ * process, in which case nothing was written.
  */
 export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterError {
   const info = status.details === undefined ? undefined : decodeErrorDetails(status.details);
@@ -96,7 +97,7 @@ export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterErr
         facts,
         ...(outcome === undefined ? {} : { outcome }),
       });
-    // A code of a later version: the status says which of ours is nearest, the sender what became of a write.
+    // The code is from a newer version. Use the closest known code, and keep the sender's outcome.
     return new HighwaterError(code, status.message, {
       facts: { ...facts, code: info.reason },
       outcome: outcome ?? foreignOutcome(code, wasSent),
@@ -110,7 +111,7 @@ export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterErr
 
 function foreignOutcome(code: ErrorCode, wasSent: boolean): ErrorOutcome {
   if (!wasSent) return 'not-written';
-  // The library ends a call that grew too large or was refused with this code at any time.
+  // grpc-js can report RESOURCE_EXHAUSTED at any point, even after the request was applied.
   return code === 'OVERLOADED' ? 'maybe-written' : errorTable[code].outcome;
 }
 
@@ -118,10 +119,10 @@ function readOutcome(text: string | undefined): ErrorOutcome | undefined {
   return text === 'not-written' || text === 'maybe-written' ? text : undefined;
 }
 
-/** Half a character, as a cut leaves it, would make the library throw where it writes the header. */
-function cut(text: string): string {
-  const bytes = Buffer.from(text.slice(0, textBytesMax + 1));
-  if (bytes.length <= textBytesMax) return bytes.toString();
-  const short = new TextDecoder().decode(bytes.subarray(0, textBytesMax), { stream: true });
+/** Truncates at a character boundary. grpc-js throws on a header with a split character. */
+function truncate(text: string): string {
+  const bytes = Buffer.from(text.slice(0, maxTextBytes + 1));
+  if (bytes.length <= maxTextBytes) return bytes.toString();
+  const short = new TextDecoder().decode(bytes.subarray(0, maxTextBytes), { stream: true });
   return `${short}…`;
 }

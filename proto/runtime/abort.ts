@@ -1,22 +1,21 @@
 import { setMaxListeners } from 'node:events';
 
 /**
- * Listens for the end of a caller's patience. One signal may well stand for a hundred calls under way, so
- * Node's warning of a leak past ten listeners is turned off for it: each listener is taken away again when
- * its call is over.
+ * Adds an abort listener and disables Node's listener-leak warning for the signal, since one signal
+ * may cover hundreds of in-flight calls. The caller must remove the listener when it is done.
  */
 export function listenForAbort(signal: AbortSignal, onAbort: () => void): void {
   try {
     setMaxListeners(0, signal);
   } catch {
-    // Tests that run with a browser's globals have a signal that is none of Node's, and warns of nothing.
+    // Test environments with browser globals use their own AbortSignal, which never warns.
   }
   signal.addEventListener('abort', onAbort, { once: true });
 }
 
 /**
- * Aborts the controller with the caller's signal, if there is one, until the result is called. `AbortSignal.any`
- * would not hear a signal of another kind than its own.
+ * Aborts `controller` when `signal` aborts, and returns a function that stops forwarding. Unlike
+ * `AbortSignal.any`, this works with signals from other implementations.
  */
 export function forwardAbort(
   controller: AbortController,

@@ -1,55 +1,58 @@
 /**
- * Files, with the durability contract that the log relies on.
+ * File access, with the durability contract that the log relies on.
  *
- * What survives a power loss: bytes of a file for which `sync` resolved after they were written, if
- * the file's directory entry is itself durable, which takes `syncDirectory` after the create, rename
- * or remove. Anything else may be there, be missing, or be there in part, in any order.
- * What survives a killed process: everything whose promise resolved, or that was written at once.
+ * - After a power loss, bytes survive if `sync` resolved after they were written and the file's
+ *   directory entry is durable, which requires `syncDirectory` after a create, rename or remove.
+ *   Any other change may be present, missing or partial, in any order.
+ * - After a process kill, every completed operation survives.
  *
- * Paths are absolute. Failures are `FileSystemError` with the errno name.
+ * Paths are absolute. Operations fail with `FileSystemError`.
  */
 export interface FileSystem {
-  /** `read`: must exist. `write`: must exist, read and write. `create`: as `write`, made if missing. */
+  /**
+   * `read` and `write` need an existing file; `create` creates a missing one. All modes can read.
+   */
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<FileHandle>;
-  /** Names in a directory, sorted, files and directories alike. */
+  /** The sorted names of the files and subdirectories. */
   list(directory: string): Promise<string[]>;
   /** Size and kind, or undefined if there is nothing at the path. */
   stat(path: string): Promise<FileStat | undefined>;
-  /** Makes a directory and its parents; harmless if it exists. */
+  /** Creates a directory and its parents. Does nothing if it exists. */
   makeDirectory(path: string): Promise<void>;
-  /** Atomic replacement of `to`; durable after `syncDirectory` of the parents. */
+  /** Atomically replaces `to`. Durable after `syncDirectory` on both parent directories. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file; harmless if it is missing. */
+  /** Removes a file. Does nothing if it is missing. */
   remove(path: string): Promise<void>;
-  /** Removes a directory with everything in it; harmless if it is missing. */
+  /** Removes a directory recursively. Does nothing if it is missing. */
   removeTree(path: string): Promise<void>;
   /** Makes creates, renames and removes in the directory durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Bytes that may still be written on the disk that holds the path. */
+  /** Available space on the disk that holds the path. */
   freeBytes(path: string): Promise<number>;
   /**
-   * Takes the lock file of a directory for this process, or resolves to undefined if another live
-   * process holds it. The lock ends with the process, however it ends; it is not a pid in a file.
+   * Takes an exclusive lock on the file at `path`, or resolves to undefined if another process
+   * holds it. The OS releases the lock however the process exits, so it cannot go stale.
    */
   lock(path: string): Promise<DirectoryLock | undefined>;
 }
 
 export interface FileHandle {
-  /** Reads up to `target.length` bytes at `position` into `target`; returns how many, 0 at the end. */
+  /** Reads up to `target.length` bytes at `position`. Returns the count, or 0 at end of file. */
   read(target: Uint8Array, position: number): Promise<number>;
   /**
-   * Writes the buffers one after the other at `position` and returns how many bytes were written.
-   * It may be fewer than asked, without an error (a full disk does that): use `writeAll`.
+   * Writes the buffers consecutively at `position` and returns the byte count. The write may be
+   * short without an error, for example on a full disk, so prefer `writeAll`.
    */
   write(buffers: readonly Uint8Array[], position: number): Promise<number>;
   /**
-   * The same within this call, where that is cheaper than waiting for it; 0 where it is not. It never fails:
-   * a caller that gets fewer bytes than it has writes all of them with `write`, and is told there what is wrong.
+   * Writes synchronously if that is cheaper than using the thread pool, and returns the byte count.
+   * Never throws. After a short or zero count, write everything again with `write`, which reports
+   * any error.
    */
   tryWriteInline?(buffers: readonly Uint8Array[], position: number): number;
-  /** fdatasync. After a failure the file's unsynced bytes are undefined: never call it again. */
+  /** Calls fdatasync. After a failure, the state of unsynced bytes is unknown: never retry. */
   sync(): Promise<void>;
-  /** Cuts or extends (with zeros) the file. */
+  /** Sets the file size, extending it with zeros if needed. */
   truncate(bytes: number): Promise<void>;
   size(): Promise<number>;
   close(): Promise<void>;
@@ -65,7 +68,7 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** A failed file operation: the errno name, what was tried and where. */
+/** A failed file operation. `errno` is the symbolic name, such as `ENOSPC`. */
 export class FileSystemError extends Error {
   override readonly name = 'FileSystemError';
   readonly errno: string;
@@ -74,7 +77,7 @@ export class FileSystemError extends Error {
 
   constructor(errno: string, operation: string, path: string, cause?: unknown) {
     super(
-      `${operation} ${path}: ${errno}${inWords(cause)}`,
+      `${operation} ${path}: ${errno}${describeCause(cause)}`,
       cause === undefined ? undefined : { cause },
     );
     this.errno = errno;
@@ -82,37 +85,39 @@ export class FileSystemError extends Error {
     this.path = path;
   }
 
-  /** There is no room; that may pass. */
+  /** The disk or quota is full, which may be temporary. */
   get isFull(): boolean {
     return this.errno === 'ENOSPC' || this.errno === 'EDQUOT';
   }
 
-  /** Nothing is at the path, or at a folder on the way to it. */
+  /** The path or one of its parent directories does not exist. */
   get isMissing(): boolean {
     return this.errno === 'ENOENT';
   }
 
-  /** This user may not; that does not pass by itself. */
+  /** Permission was denied, which retrying will not fix. */
   get isDenied(): boolean {
     return this.errno === 'EACCES' || this.errno === 'EPERM';
   }
 
-  /** The disk has lost what is at the place. */
+  /** A read hit an I/O error, such as a bad sector. */
   get isUnreadable(): boolean {
     return this.errno === 'EIO' && this.operation === 'read';
   }
 }
 
-/** What the system says of it, as in `ENOTDIR: not a directory, mkdir '/x'`. */
-function inWords(cause: unknown): string {
-  const words = cause instanceof Error ? /^[A-Z\d]+: ([^,]+)/.exec(cause.message)?.[1] : undefined;
-  return words === undefined ? '' : ` (${words})`;
+/** Extracts " (not a directory)" from a Node error like `ENOTDIR: not a directory, mkdir '/x'`. */
+function describeCause(cause: unknown): string {
+  const description =
+    cause instanceof Error ? /^[A-Z\d]+: ([^,]+)/.exec(cause.message)?.[1] : undefined;
+  return description === undefined ? '' : ` (${description})`;
 }
 
 /**
- * Writes everything or throws. A short write resolves without an error on a full disk and only the
- * next call says ENOSPC (rule B5.1), so it goes on until all bytes are written. A caller that has counted
- * them says how many: then they need not be looked at again.
+ * Writes all buffers or throws. On a full disk, a write first comes up short and only the next one
+ * fails with ENOSPC, so this loops until everything is written (rule B5.1).
+ *
+ * Pass the total length as `bytes`, if known, to save a pass over the buffers.
  */
 export async function writeAll(
   file: FileHandle,
@@ -130,7 +135,7 @@ export async function writeAll(
   }
 }
 
-/** What is left of the buffers after their first `count` bytes. */
+/** Returns the buffers without their first `count` bytes. */
 function skip(buffers: readonly Uint8Array[], count: number): readonly Uint8Array[] {
   let left = count;
   let index = 0;

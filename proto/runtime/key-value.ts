@@ -1,9 +1,9 @@
 import { invariant } from '../model/invariant.ts';
 
 /**
- * Ordered, transactional storage for what must be atomic: hard state, checkpoints, indexes.
- * Never holds anything per record. Keys are ordered by their bytes and have 1 to `keyBytesMax` of
- * them; values may be empty.
+ * An ordered, transactional store for state that must change atomically: Raft hard state,
+ * checkpoints and indexes. It never holds per-record data. Keys are 1 to `maxKeyBytes` long and
+ * sort bytewise. Values may be empty.
  */
 export interface KeyValueStore {
   /** The committed value, or undefined. Reads see every commit whose promise resolved. */
@@ -11,20 +11,20 @@ export interface KeyValueStore {
   /** Entries with `from` <= key < `to` in key order, read from one consistent view. */
   range(table: string, range: KeyRange): Iterable<KeyValueEntry>;
   /**
-   * Applies all changes or none. For a `synced` store the promise resolves once they are flushed to
-   * disk and would survive a power loss; for an `unsynced` one once they are visible. Commits take
-   * effect in the order of their calls. A rejection (STORAGE_ERROR) is fatal: whether the changes are
-   * visible or durable is undefined, every later commit rejects too, and the node has to end.
+   * Applies the changes atomically. Commits take effect in call order. The promise resolves once
+   * the changes are durable in a `synced` store, or visible in an `unsynced` one.
+   *
+   * A STORAGE_ERROR is fatal: the changes may or may not be visible or durable, every later commit
+   * fails too, and the node must exit.
    */
   commit(changes: readonly KeyValueChange[]): Promise<void>;
-  /** Waits for the commits that were called. Afterwards every use fails with CLOSED. */
+  /** Waits for pending commits. Later operations fail with CLOSED. */
   close(): Promise<void>;
 }
 
-/** Largest key of any store, in bytes: LMDB's limit. */
+/** LMDB's key size limit, which all implementations enforce. */
 export const maxKeyBytes = 1978;
 
-/** Keys have from 1 to `keyBytesMax` bytes in every store. */
 export function checkKey(key: Uint8Array): void {
   if (key.length >= 1 && key.length <= maxKeyBytes) return;
   invariant(false, `a key has from 1 to ${maxKeyBytes} bytes, not ${key.length}`);
@@ -42,20 +42,23 @@ export interface KeyRange {
   readonly limit?: number;
 }
 
-/** `value` undefined removes the key. With `to` all keys from `key` up to `to` (exclusive) go. */
+/** A put, a delete (`value` is undefined), or a delete of the range [`key`, `removeTo`). */
 export type KeyValueChange =
   | { readonly table: string; readonly key: Uint8Array; readonly value: Uint8Array | undefined }
   | { readonly table: string; readonly key: Uint8Array; readonly removeTo: Uint8Array };
 
-/** `synced`: a commit is durable. `unsynced`: may be lost, even torn, by a power loss; rebuildable data only. */
+/**
+ * Commits to a `synced` store are durable. A power loss can corrupt an `unsynced` store, so it is
+ * only for data that can be rebuilt.
+ */
 export type KeyValueDurability = 'synced' | 'unsynced';
 
-/** Opens stores below a directory. `tables` is the closed list of table names. */
+/** Opens one store per directory. `tables` must list every table that will be used. */
 export interface KeyValueOpener {
   open(
     directory: string,
     options: { readonly durability: KeyValueDurability; readonly tables: readonly string[] },
   ): Promise<KeyValueStore>;
-  /** Removes a store with everything in it: for `unsynced` ones after an unclean stop. */
+  /** Deletes a store. Used for `unsynced` stores after an unclean shutdown. */
   wipe(directory: string): Promise<void>;
 }

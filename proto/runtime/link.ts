@@ -1,20 +1,20 @@
 /**
- * The peer link: ordered frames between two nodes, or a closed link. Two implementations: TCP (or
- * mutual TLS), and an in-memory twin on virtual time that can lose the link, delay it and cut one
- * direction. Nodes of another cluster never get past the hello.
+ * The peer link: a connection between two nodes that delivers frames in order until it closes. It
+ * runs over TCP or mutual TLS (proto/link), or over a simulated network in tests. The handshake
+ * rejects nodes of other clusters.
  *
- * Several logical streams share a link; each has its own byte credit, so that one slow consumer does
- * not stall the others. Bulk frames of one turn leave in one write.
+ * A link multiplexes logical streams. Each has its own byte credit, so a slow receiver does not
+ * stall the others. Bulk frames queued in one event-loop tick are sent in one write.
  */
 import type { ClusterId, IncarnationId, NodeId, StorageId } from '../model/ids.ts';
 
-/** Who a peer says it is; checked in the hello, constant for the life of the link. */
+/** The identity that a peer presents in the handshake. Constant for the life of the link. */
 export interface PeerIdentity {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly storageId: StorageId;
   readonly incarnationId: IncarnationId;
-  /** Feature levels that the peer speaks, both inclusive. */
+  /** The inclusive range of feature levels that the peer supports. */
   readonly featureMin: number;
   readonly featureMax: number;
 }
@@ -29,20 +29,20 @@ export interface PeerAddress {
 export const linkStreamKinds = ['raft', 'control', 'metadata', 'replication', 'telemetry'] as const;
 export type LinkStreamKind = (typeof linkStreamKinds)[number];
 
-/** One node's end of all its links, shared by both roles of the node. */
+/** A node's end of all its links, shared by its broker and controller roles. */
 export interface LinkEndpoint {
   /** Starts to listen; resolves to the bound port. */
   listen(host: string, port: number): Promise<number>;
-  /** Who answers the streams of a kind that peers open. One acceptor for each kind. */
+  /** Registers the acceptor for incoming streams of one kind. */
   accept(kind: LinkStreamKind, acceptor: LinkAcceptor): void;
   /**
-   * Opens a stream to a peer, connecting first if there is no link. Returns at once; frames sent
-   * before the link is up are queued. `onClose` tells if it cannot be reached.
+   * Opens a stream to a peer, connecting first if needed. Returns immediately and queues frames
+   * until the link is up. If the peer is unreachable, `onClose` is called.
    */
   open(to: PeerAddress, kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream;
-  /** Tells when links come and go: a closed link is a hint of a dead peer, never the proof. */
+  /** Subscribes to link state changes. A closed link suggests a dead peer but does not prove it. */
   watch(watcher: LinkWatcher): void;
-  /** Closes every link. Always returns. */
+  /** Closes every link, without hanging on unresponsive peers. */
   close(): Promise<void>;
 }
 
@@ -50,16 +50,20 @@ export type LinkAcceptor = (stream: LinkStream, peer: PeerIdentity) => LinkStrea
 
 export interface LinkWatcher {
   onUp(peer: PeerIdentity): void;
-  /** The link to a peer that was up is gone. */
+  /** An established link has closed. */
   onDown(peer: PeerIdentity, reason: LinkCloseReason): void;
-  /** A node that this side dialled is of another cluster. Never told of one that dials here. */
+  /** A dialled node belongs to another cluster. Not called for incoming connections. */
   onOtherCluster?(peer: PeerIdentity): void;
 }
 
 /**
- * `refused`: nobody listens there, the process is gone. `unreachable`: no answer. `closed`: it was up
- * and the peer ended it or died. `silent`: one side heard nothing for the idle limit. `mismatch`: another
- * cluster, node or version. `protocol`: the peer broke the framing. `local`: this side closed it.
+ * - `refused`: nothing is listening at the address.
+ * - `unreachable`: the connection attempt got no response.
+ * - `closed`: the peer closed an established link, or died.
+ * - `silent`: one side received nothing within the idle timeout.
+ * - `mismatch`: the peer has the wrong cluster ID, node ID or version.
+ * - `protocol`: the peer violated the framing protocol.
+ * - `local`: this side closed it.
  */
 export type LinkCloseReason =
   | 'refused'
@@ -71,27 +75,29 @@ export type LinkCloseReason =
   | 'local';
 
 export interface LinkStreamHandlers {
-  /** The link is up and the peer known. On accepted streams it is never called. */
+  /** The link is up and the peer is identified. Only called on outgoing streams. */
   onOpen?(peer: PeerIdentity): void;
   /**
-   * One frame. The header is a small encoded message; the payload is raw bytes in one private buffer
-   * that may be kept and written as it is. Call `consumed` with the payload's length when done.
+   * Receives a frame. `header` is a small encoded message. `payload` is raw bytes that the handler
+   * may keep without copying. Call `consumed` with the payload's length when done.
    */
   onFrame(header: Buffer, payload: Buffer): void;
-  /** `send` returned false and there is credit again. */
+  /** Credit is available again after `send` returned false. */
   onDrain?(): void;
-  /** Called exactly once, last: no frame comes after it, and what was not answered may be lost. */
+  /** Called exactly once, after the last frame. Unacknowledged frames may have been lost. */
   onClose(reason: LinkCloseReason): void;
 }
 
 export interface LinkStream {
   /**
-   * Queues a frame; the parts of the payload are sent as they are, without a copy, and must not change
-   * until sent. False: the credit is used up, wait for `onDrain`; the frame itself is accepted.
-   * `sent` is called once nothing here refers to the parts any more; never, if the link ends before.
+   * Queues a frame. Returns false when credit is exhausted: the frame is still accepted, but the
+   * caller should wait for `onDrain`.
+   *
+   * The payload is not copied and must not change until `sent` is called. If the link closes first,
+   * `sent` is never called.
    */
   send(header: Uint8Array, payload?: readonly Uint8Array[], sent?: () => void): boolean;
-  /** Gives the sender back credit for payload bytes that were dealt with. */
+  /** Returns credit to the sender for payload bytes that have been processed. */
   consumed(bytes: number): void;
   close(): void;
 }

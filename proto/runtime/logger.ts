@@ -1,6 +1,7 @@
 /**
- * Structured logging. Nothing per record; `info` alone must tell the story of an incident.
- * `event` is a stable kebab-case name, the message a sentence, `fields` ids and numbers.
+ * A structured logger. `event` is a stable kebab-case name, `message` is a sentence, and `fields`
+ * holds IDs and numbers. Never log per record. The `info` level must be enough to reconstruct an
+ * incident.
  */
 export interface Logger {
   debug(event: string, message: string, fields?: LogFields): void;
@@ -13,7 +14,7 @@ export interface Logger {
 
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Says nothing. */
+/** Discards all output. */
 export const silentLogger: Logger = {
   debug() {},
   info() {},

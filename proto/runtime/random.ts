@@ -1,6 +1,6 @@
-/** Randomness. A simulated cluster draws from a seed; cores get drawn values in their inputs. */
+/** A source of randomness, seeded in simulations. Pure cores receive drawn values as inputs. */
 export interface Random {
-  /** A whole number from 0 to `bound` - 1. `bound` is from 1 to 2^32. */
+  /** A uniform integer in [0, `bound`). `bound` must be from 1 to 2^32. */
   below(bound: number): number;
   /** A lower-case version 4 UUID. */
   uuid(): string;

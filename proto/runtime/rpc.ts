@@ -1,13 +1,12 @@
 import type { HighwaterError } from '../model/errors.ts';
 
 /**
- * Remote calls between clients and brokers, as both sides see them. Two implementations: gRPC
- * (proto/rpc) and an in-memory twin on virtual time that encodes and decodes for real and can lose,
- * delay and cut. Nothing outside proto/rpc knows which one it talks to.
+ * Remote calls between clients and brokers. Production uses gRPC (proto/rpc); tests also use a
+ * simulated network with the same codecs. Users of these interfaces cannot tell the two apart.
  *
- * Errors are `HighwaterError` on both sides: a handler throws one, the caller's promise rejects
- * with one of the same code and facts.
+ * When a handler throws a `HighwaterError`, the client receives one with the same code and facts.
  */
+
 export interface RpcCodec<Message> {
   /** May return parts instead of one buffer, so that a payload is framed without a copy. */
   encode(message: Message): RpcBytes;
@@ -15,7 +14,7 @@ export interface RpcCodec<Message> {
   decode(bytes: Buffer): Message;
 }
 
-/** One encoded message: its parts in order. They are sent as they are and must not change until sent. */
+/** An encoded message as a list of buffers. They are not copied and must not change until sent. */
 export type RpcBytes = readonly Uint8Array[];
 
 export interface UnaryMethod<Request, Response> {
@@ -26,7 +25,7 @@ export interface UnaryMethod<Request, Response> {
   readonly response: RpcCodec<Response>;
 }
 
-/** A long-lived stream in both directions. */
+/** A long-lived bidirectional stream. */
 export interface StreamMethod<Request, Response> {
   readonly kind: 'stream';
   readonly path: string;
@@ -38,7 +37,7 @@ export interface StreamMethod<Request, Response> {
 export type RpcHeaders = Readonly<Record<string, string>>;
 
 export interface CallOptions {
-  /** Required: no call waits for ever. */
+  /** The timeout, relative to now. Required, so that no call can hang forever. */
   readonly deadlineMs: number;
   readonly signal?: AbortSignal;
   readonly headers?: RpcHeaders;
@@ -58,57 +57,59 @@ export interface RpcChannel {
     handlers: RpcStreamHandlers<Response>,
     options?: { readonly headers?: RpcHeaders },
   ): RpcStream<Request>;
-  /** Fails everything open with CLOSED. Always returns. */
+  /** Fails all open calls with CLOSED, without hanging on an unresponsive server. */
   close(): Promise<void>;
 }
 
 export interface RpcStreamHandlers<Incoming> {
-  /** One message. What is sent while this side is paused fills the window of its peer. */
   onMessage(message: Incoming): void;
   /**
-   * On a server: the caller sends no more. Without this handler the server's side ends as well, once
-   * what it has queued is sent.
+   * Server only: the client has half-closed the stream. Without this handler, the server ends its
+   * side too, after sending what is queued.
    */
   onEnd?(): void;
-  /** On a server: it stops. A stream that does not end by itself holds that up for all of the grace. */
+  /**
+   * Server only: shutdown has begun. A stream that stays open delays it by the whole grace period.
+   */
   onStopping?(): void;
-  /** `send` returned false and there is room again. */
+  /** The send buffer has drained after `send` returned false. */
   onDrain?(): void;
-  /** Called exactly once, last; without an error after an orderly end of both sides. */
+  /** Called exactly once, last. `error` is undefined if the stream ended normally. */
   onClose(error: HighwaterError | undefined): void;
 }
 
 /** One side of an open stream. */
 export interface RpcStream<Outgoing> {
   /**
-   * Queues a message. False: the bound of unsent bytes is reached, wait for `onDrain`; the message
-   * itself is accepted. Sending on a closed stream is ignored, since `onClose` has told.
-   * `sent` is called once nothing here refers to the message any more; never, if the stream ends before.
+   * Queues a message. Returns false when the send buffer is full: the message is still accepted,
+   * but the caller should wait for `onDrain`. Does nothing on a closed stream.
+   *
+   * `sent` is called once the message's buffers can be reused, and never if the stream ends first.
    */
   send(message: Outgoing, sent?: () => void): boolean;
-  /** Stops the delivery of messages after those already handed over; the peer's window fills up. */
+  /** Stops delivering messages. The flow-control window fills up and blocks the peer. */
   pause(): void;
   resume(): void;
-  /** No more messages from this side. On a server it is the orderly end of the whole stream. */
+  /** Half-closes the stream on a client. On a server, ends the whole stream with status OK. */
   end(): void;
-  /** Ends both sides at once. On a server the error travels to the caller as its status. */
+  /** Aborts both directions. On a server, `error` becomes the status that the client receives. */
   cancel(error?: HighwaterError): void;
 }
 
-/** What a server knows of a caller. */
+/** Per-call information for a server handler. */
 export interface RpcCallContext {
   readonly headers: RpcHeaders;
-  /** Remote address for logs, never for decisions. */
+  /** The client's address and port. Identifies the connection; never use it for authorization. */
   readonly remote: string;
   /** Subject of a verified client certificate, if any. */
   readonly certificateSubject: string | undefined;
-  /** Aborted when the caller has gone, cancelled or exceeded its deadline. */
+  /** Aborts when the client disconnects or cancels, or when the deadline passes. */
   readonly signal: AbortSignal;
-  /** Milliseconds left until the caller's or the server's deadline. */
+  /** Milliseconds from the start of the call until the client's or the server's deadline. */
   readonly deadlineMs: number;
   /**
-   * As `soon` of a clock, but within the time that callers get of a turn (row F29), as a handler begins. For
-   * costly work after a wait that may end for hundreds of calls at once.
+   * Like `Clock.soon`, but runs the callback within the server's per-tick time budget for clients.
+   * Use it for expensive work after a wait that can end for hundreds of calls at once (rule F29).
    */
   readonly soon: (callback: () => void) => void;
 }
@@ -137,13 +138,15 @@ export interface RpcRegistry {
 }
 
 export interface RpcServer extends RpcRegistry {
-  /** Starts to listen; resolves to the bound port. All handlers are registered before. */
+  /** Resolves to the bound port. Register all handlers first. */
   listen(host: string, port: number): Promise<number>;
-  /** Refuses new calls, lets open ones finish for `graceMs`, then ends them. Always returns. */
+  /** Rejects new calls, gives open ones `graceMs` to finish, then cancels them. */
   stop(graceMs: number): Promise<void>;
 }
 
-/** Opens channels. A `purpose` of its own gets a connection of its own: bulk flows one way on each. */
+/**
+ * Opens channels. Each `purpose` gets its own connection, so bulk data flows only one way on each.
+ */
 export interface RpcConnector {
   connect(address: string, purpose: string): RpcChannel;
 }

@@ -37,5 +37,5 @@ function logWalkOf(name: string, steps: number, isHarmed = false): Harness {
 function firstCause(caught: unknown): string {
   if (!(caught instanceof Error)) return String(caught);
   if (caught.cause !== undefined) return firstCause(caught.cause);
-  return caught.message.replace('must hold: ', '');
+  return caught.message.replace('invariant violated; this must hold: ', '');
 }

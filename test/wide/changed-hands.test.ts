@@ -31,7 +31,7 @@ it('changes nothing in another cluster, and says why', async () => {
   await other.admin.createTopic({ name: 'orders' });
 
   const deletion = () => own.admin.deleteTopic('orders', { timeoutMs: 1_000 }).catch(String);
-  await expect.poll(deletion, { timeout: 10_000 }).toMatch(/a node of another cluster/);
+  await expect.poll(deletion, { timeout: 10_000 }).toMatch(/belongs to another cluster/);
   expect(await other.admin.listTopics()).toMatchObject([{ name: 'orders' }]);
 });
 

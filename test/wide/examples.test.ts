@@ -36,6 +36,7 @@ it.each([
       expect.stringMatching(/^node \d is a follower and served ann: blue$/),
     ],
   ],
+  ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched 2 records; next offset 2']],
 ])('%s prints what it claims', async (program, lines) => {
   const { code, out, err } = await run(['--import', 'tsx', program]);
   expect(err).toBe('');

@@ -89,12 +89,14 @@ it.each([healthCheck.path, produceService.produce.path, '/no.Such/Method'])(
     await Promise.all([ask(balancer), ask(fresh), ask(rotated, known)]);
     const flood = flooders.flatMap((client) => times(200, () => client.call(path, nothing)));
     const served = [
-      ...times(flooding.own, () => ask(balancer)),
+      ...times(flooding.perConnection, () => ask(balancer)),
       ...times(100, () => ask(fresh, known)),
       ...times(100, () => ask(rotated, { authorization: 'Bearer former' })),
     ];
     const answered = (await statusesOf(flood)).filter((status) => status !== undefined);
-    expect(answered.length).toBeLessThanOrEqual(flooding.all + flooders.length * flooding.own);
+    expect(answered.length).toBeLessThanOrEqual(
+      flooding.total + flooders.length * flooding.perConnection,
+    );
     expect(new Set(await statusesOf(served))).toEqual(new Set(['0']));
   },
 );
@@ -103,10 +105,10 @@ it('strangers that flood by a few calls on each of many connections lose them; a
   const flooders = await dialled(160);
   const probe = dial();
   await ask(probe);
-  const flood = flooders.flatMap((client) => times(flooding.own, () => ask(client)));
+  const flood = flooders.flatMap((client) => times(flooding.perConnection, () => ask(client)));
   expect((await ask(probe)).grpcStatus).toBe('0');
   const answered = (await statusesOf(flood)).filter((status) => status !== undefined);
-  expect(answered.length).toBeLessThanOrEqual(floodingFromMany.all + flooders.length);
+  expect(answered.length).toBeLessThanOrEqual(floodingFromMany.total + flooders.length);
 });
 
 it('a client with a wrong token is told so in each of all the calls that it begins at once', async () => {

@@ -5,7 +5,7 @@ import { PartitionReader } from '../../broker/api/partition-reader.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
-import { ServerUnary } from '../../proto/rpc/call/server-unary.ts';
+import { ServerUnary } from '../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { coldLeader, count, nodeOf, reads } from '../broker/api/fetch-node.ts';
 import { KnownMetadata } from '../broker/api/known-metadata.ts';

@@ -14,12 +14,13 @@ import { createServer, createServer as createTlsServer } from 'node:https';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import type { ReloadableTls, ServerTls } from '../../../proto/rpc/grpc/server-credentials.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { limitConnections } from '../../../proto/runtime/node/connection-limits.ts';
 import {
   formatSubject,
   type PresentedCertificate,
+  type ReloadableTls,
+  type ServerTls,
   tlsServerOptions,
 } from '../../../proto/runtime/node/tls.ts';
 import { sendText } from './responses.ts';

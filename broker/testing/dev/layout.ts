@@ -6,7 +6,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { makeDirectories } from '../../../proto/runtime/node/make-directories.ts';
+import { makeDirectories } from '../../../proto/runtime/node/node-file-system.ts';
 import { freePorts } from '../free-ports.ts';
 
 export interface DevNode {

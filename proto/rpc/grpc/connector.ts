@@ -1,40 +1,60 @@
-import { Channel, ChannelCredentials, type ChannelOptions, connectivityState } from '@grpc/grpc-js';
+/** The gRPC client: creates grpc-js channels and adapts their calls to ClientTransport. */
+import {
+  Channel,
+  ChannelCredentials,
+  type ChannelInterface,
+  type ChannelOptions,
+  connectivityState,
+} from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
-import { validateCaCertificate } from '../../runtime/node/authority-check.ts';
 import { DnsResolver } from '../../runtime/node/dns-resolver.ts';
-import type { RpcChannel, RpcConnector } from '../../runtime/rpc.ts';
-import { CallChannel } from '../call/call-channel.ts';
-import { followConnections, omitAddressNames, shareLookups } from './client-internals.ts';
-import { GrpcClientTransport } from './client-transport.ts';
-import { proveRopeSupport } from './rope-support.ts';
+import { validateCaCertificate } from '../../runtime/node/tls.ts';
+import type { RpcBytes, RpcChannel, RpcConnector } from '../../runtime/rpc.ts';
+import { CallChannel } from '../channel.ts';
+import type { RpcStatus } from '../status.ts';
+import type { ClientTransport, ClientTransportListener, OutgoingCall } from '../transport.ts';
+import { fromGrpcStatus, headersToMetadata, toGrpcStatusCode } from './metadata.ts';
+import {
+  type GrpcCall,
+  omitIpServerName,
+  preventLateStart,
+  trackConnections,
+  useDnsResolver,
+  wasSent,
+} from './shims/client-internals.ts';
+import { type DirectStream, findHttp2Stream, writeDirectly } from './shims/direct-write.ts';
+import { resetSoon } from './shims/http2-teardown.ts';
+import { ropeSupport, toGrpcMessage, verifyRopeSupport } from './shims/rope.ts';
+import { maxTimeoutMs } from './shims/timeouts.ts';
 
-/** What a client shows and trusts. PEM text or bytes. */
+/** TLS settings of a client. Certificates and keys are PEM contents, not file paths. */
 export interface ClientTls {
-  /** Authorities that may have signed the server's certificate; the system's if absent. */
+  /** CA certificates for verifying the server. Defaults to Node's trusted CAs. */
   readonly authority?: string | Buffer | undefined;
-  /** Own certificate chain and key, for servers that ask for one. */
+  /** The client's certificate chain, for mutual TLS. */
   readonly certificate?: string | Buffer | undefined;
+  /** The private key of `certificate`. */
   readonly key?: string | Buffer | undefined;
-  /** Name to expect in the server's certificate instead of the host of the address. */
+  /** The name to expect in the server's certificate. Defaults to the host being dialled. */
   readonly serverName?: string | undefined;
 }
 
 export interface GrpcConnectorOptions {
   readonly clock: Clock;
   readonly logger?: Logger;
-  /** Asked before each new connection, so that renewed certificates take effect. Absent: plaintext. */
+  /** Called before each new connection, so renewed certificates take effect. Omit for plaintext. */
   readonly tls?: () => ClientTls;
-  /** HTTP/2 window of the answers; more than the default only where bulk flows one way. */
+  /** The HTTP/2 receive window. Raise it only if bulk data flows in one direction. */
   readonly windowBytes?: number;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
 
-/** A channel of the library, which makes all its connections with what it was given. */
-interface Dialled {
+/** A grpc-js channel. Its TLS settings are fixed, so renewing them requires a new channel. */
+interface OpenChannel {
   readonly channel: Channel;
   readonly tls: ClientTls | undefined;
   close(): void;
@@ -44,40 +64,40 @@ interface Dialled {
 export class GrpcConnector implements RpcConnector {
   readonly #options: GrpcConnectorOptions;
   readonly #logger: Logger;
-  readonly #lookups: DnsResolver;
+  readonly #dns: DnsResolver;
 
   constructor(options: GrpcConnectorOptions) {
     this.#options = options;
     this.#logger = options.logger ?? silentLogger;
-    this.#lookups = new DnsResolver(options.clock, this.#logger);
-    void proveRopeSupport(this.#logger);
+    this.#dns = new DnsResolver(options.clock, this.#logger);
+    void verifyRopeSupport(this.#logger);
   }
 
   connect(address: string, purpose: string): RpcChannel {
     const { clock, tls, onInvariantViolation } = this.#options;
-    let dialled = this.#dial(address, tls?.());
+    let current = this.#openChannel(address, tls?.());
     return new CallChannel({
       address,
       clock,
-      defects: { logger: this.#logger.with({ address, purpose }), onInvariantViolation },
+      errorSink: { logger: this.#logger.with({ address, purpose }), onInvariantViolation },
       open: (call, listener) => {
-        dialled = this.#renewed(address, dialled);
-        return new GrpcClientTransport(dialled.channel, call, listener);
+        current = this.#refreshTls(address, current);
+        return new GrpcClientTransport(current.channel, call, listener);
       },
       closeConnection: () => {
-        dialled.close();
+        current.close();
         return Promise.resolve();
       },
     });
   }
 
-  #dial(address: string, tls: ClientTls | undefined): Dialled {
+  #openChannel(address: string, tls: ClientTls | undefined): OpenChannel {
     const credentials =
       tls === undefined ? ChannelCredentials.createInsecure() : createChannelCredentials(tls);
-    omitAddressNames(credentials);
+    omitIpServerName(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(tls));
-    shareLookups(channel, this.#lookups);
-    const endConnections = followConnections(channel, this.#options.clock);
+    useDnsResolver(channel, this.#dns);
+    const endConnections = trackConnections(channel, this.#options.clock);
     const close = (): void => {
       channel.close();
       endConnections();
@@ -85,15 +105,15 @@ export class GrpcConnector implements RpcConnector {
     return { channel, tls, close };
   }
 
-  /** A connection that is open, or being made, stays: its calls are not to fail for a renewal. */
-  #renewed(address: string, dialled: Dialled): Dialled {
-    if (dialled.tls === undefined) return dialled;
-    const state = dialled.channel.getConnectivityState(false);
-    if (state === connectivityState.READY || state === connectivityState.CONNECTING) return dialled;
-    const tls = this.#options.tls?.() ?? dialled.tls;
-    if (isSameTls(tls, dialled.tls)) return dialled;
-    const next = this.#dial(address, tls);
-    dialled.close();
+  /** Replaces the channel if its TLS settings changed, unless it is connected or connecting. */
+  #refreshTls(address: string, current: OpenChannel): OpenChannel {
+    if (current.tls === undefined) return current;
+    const state = current.channel.getConnectivityState(false);
+    if (state === connectivityState.READY || state === connectivityState.CONNECTING) return current;
+    const tls = this.#options.tls?.() ?? current.tls;
+    if (isSameTls(tls, current.tls)) return current;
+    const next = this.#openChannel(address, tls);
+    current.close();
     return next;
   }
 
@@ -106,45 +126,107 @@ export class GrpcConnector implements RpcConnector {
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_channelz': 0,
       'grpc.enable_retries': 0,
-      // -1: nothing fits, not even an empty message, so that a message is reported as sent when it is.
+      // With -1, not even an empty message is buffered, so a write completes only when it is sent.
       'grpc.per_rpc_retry_buffer_size': -1,
-      // `https_proxy` and its like are set for the web; brokers are dialled directly, as Kafka's are.
+      // Ignore `https_proxy` and similar variables. Like Kafka clients, connect to brokers
+      // directly.
       'grpc.enable_http_proxy': 0,
       'grpc.service_config_disable_resolution': 1,
       'grpc.keepalive_time_ms': limits.rpcKeepaliveMs,
       'grpc.keepalive_timeout_ms': limits.rpcKeepaliveTimeoutMs,
       'grpc.keepalive_permit_without_calls': 1,
-      'grpc.initial_reconnect_backoff_ms': reconnectMsMin,
-      'grpc.max_reconnect_backoff_ms': reconnectMsMax,
-      // A machine that comes back may have another address; the library would ask twice a minute.
-      'grpc.dns_min_time_between_resolutions_ms': reconnectMsMax,
+      'grpc.initial_reconnect_backoff_ms': minReconnectMs,
+      'grpc.max_reconnect_backoff_ms': maxReconnectMs,
+      // A restarted broker may have a new address. By default, grpc-js re-resolves only every 30 s.
+      'grpc.dns_min_time_between_resolutions_ms': maxReconnectMs,
       ...(tls?.serverName === undefined ? {} : { 'grpc.ssl_target_name_override': tls.serverName }),
     };
   }
 }
 
-/** A batch of messages is one message to the library: its inner headers count as well. */
+/** grpc-js sees a batch as one message, so the inner frame headers count towards its limit. */
 const batchSlackBytes = 64 * 1024;
-const reconnectMsMin = 50;
-const reconnectMsMax = 1000;
+const minReconnectMs = 50;
+const maxReconnectMs = 1000;
 
-export function isSameTls(one: ClientTls, other: ClientTls): boolean {
-  const parts = ['authority', 'certificate', 'key', 'serverName'] as const;
-  return one === other || parts.every((part) => String(one[part]) === String(other[part]));
+export function isSameTls(a: ClientTls, b: ClientTls): boolean {
+  const fields = ['authority', 'certificate', 'key', 'serverName'] as const;
+  return a === b || fields.every((field) => String(a[field]) === String(b[field]));
 }
 
-/** Throws INVALID_CONFIG for what is no PEM, and for the key of another certificate. */
+/** Throws INVALID_CONFIG if the PEM data is invalid or the key does not match the certificate. */
 export function createChannelCredentials({
   authority,
   key,
   certificate,
 }: ClientTls): ChannelCredentials {
-  const bytesOf = (pem: string | Buffer | undefined): Buffer | null =>
+  const toBuffer = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {
     if (authority !== undefined) validateCaCertificate(authority);
-    return ChannelCredentials.createSsl(bytesOf(authority), bytesOf(key), bytesOf(certificate));
+    return ChannelCredentials.createSsl(toBuffer(authority), toBuffer(key), toBuffer(certificate));
   } catch (cause) {
-    throw new HighwaterError('INVALID_CONFIG', `tls cannot be used: ${String(cause)}`, { cause });
+    throw new HighwaterError('INVALID_CONFIG', `invalid tls option: ${String(cause)}`, { cause });
+  }
+}
+
+/** The caller's end of one call over a grpc-js channel. */
+class GrpcClientTransport implements ClientTransport {
+  readonly #call: GrpcCall;
+  /** The call's HTTP/2 stream, if it is accessible once the first batch has been written. */
+  #direct: DirectStream | undefined;
+  #hasSent = false;
+
+  constructor(channel: ChannelInterface, call: OutgoingCall, listener: ClientTransportListener) {
+    const metadata = headersToMetadata(call.headers);
+    const { deadlineMs = Number.POSITIVE_INFINITY } = call;
+    const deadline = deadlineMs > maxTimeoutMs ? Number.POSITIVE_INFINITY : Date.now() + deadlineMs;
+    this.#call = channel.createCall(call.path, deadline, null, null, null);
+    this.#call.start(metadata, {
+      onReceiveMetadata: () => listener.onOpen(),
+      onReceiveMessage: (message: Buffer) => listener.onMessage(message),
+      onReceiveStatus: (status) => {
+        // grpc-js also cancels a call by itself, if the deadline has already passed at its start.
+        preventLateStart(this.#call);
+        listener.onStatus(fromGrpcStatus(status), wasSent(this.#call));
+      },
+    });
+  }
+
+  /** Cannot change between this check and the write, which happen in the same tick. */
+  get canCoalesce(): boolean {
+    return ropeSupport.isVerified;
+  }
+
+  write(batch: readonly RpcBytes[], done: () => void): void {
+    if (this.#direct !== undefined) {
+      writeDirectly(this.#direct, batch, done);
+      return;
+    }
+    const sent = () => {
+      // grpc-js has nothing queued after the first batch, so direct writes cannot overtake
+      // anything.
+      if (!this.#hasSent) this.#direct = findHttp2Stream(this.#call);
+      this.#hasSent = true;
+      done();
+    };
+    this.#call.sendMessageWithContext({ callback: sent }, toGrpcMessage(batch));
+  }
+
+  read(): void {
+    this.#call.startRead();
+  }
+
+  halfClose(): void {
+    this.#call.halfClose();
+  }
+
+  cancel(status: RpcStatus): void {
+    preventLateStart(this.#call);
+    const cancel = () => this.#call.cancelWithStatus(toGrpcStatusCode(status.code), status.message);
+    const stream = findHttp2Stream(this.#call);
+    // Without a stream, cancel right away so that none is created in the meantime.
+    if (stream === undefined) cancel();
+    else resetSoon(stream, cancel);
   }
 }

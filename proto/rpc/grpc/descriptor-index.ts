@@ -1,63 +1,177 @@
 /**
- * The public schema in the encoded form that reflection hands out, found by file and by symbol.
+ * Builds the FileDescriptorProtos that reflection serves.
+ *
+ * They follow protoc's conventions, which the descriptors of `@grpc/proto-loader` do not for maps
+ * and optional fields. Go clients such as grpcurl reject a whole file over one such difference.
  */
+import { createRequire } from 'node:module';
 import protobuf from 'protobufjs';
-import { encodeFile, type ParsedFile } from './descriptor-encoder.ts';
-import { standardSchema } from './standard-schema.ts';
+import type descriptor from 'protobufjs/ext/descriptor.js';
 
 /** The .proto files of the public contract. */
 export interface SchemaFiles {
-  /** As they import each other: `highwater/v1/produce.proto`. */
+  /** Import paths, e.g. `highwater/v1/produce.proto`. */
   readonly files: readonly string[];
+  /** Reads any file below proto/schema, including imports and the standard services. */
   readText(file: string): string;
 }
 
-/** The files of a schema, and those of the standard services, by name and by symbol. */
+interface ParsedFile {
+  readonly name: string;
+  readonly package: string;
+  readonly imports: readonly string[];
+  /** The top-level declarations. */
+  readonly declared: readonly protobuf.ReflectionObject[];
+}
+
+/** Encoded descriptors of a schema's files and their imports, by file name and by symbol. */
 export class DescriptorIndex {
   readonly #files = new Map<string, Buffer>();
-  readonly #fileOfSymbol = new Map<string, string>();
+  readonly #fileBySymbol = new Map<string, string>();
 
   constructor(schema: SchemaFiles) {
     const root = new protobuf.Root();
     const parsed: ParsedFile[] = [];
-    const names = new Set([...standardSchema.keys(), ...schema.files]);
+    const names = new Set(schema.files);
     for (const name of names) {
-      const text = standardSchema.get(name) ?? schema.readText(name);
-      const file = parse(name, text, root);
+      const file = parse(name, schema.readText(name), root);
       parsed.push(file);
       for (const imported of file.imports) names.add(imported);
     }
     root.resolveAll();
     for (const file of parsed) {
       this.#files.set(file.name, encodeFile(file));
-      for (const { fullName } of file.declared.flatMap(withInner))
-        this.#fileOfSymbol.set(fullName.slice(1), file.name);
+      for (const { fullName } of file.declared.flatMap(withNested))
+        this.#fileBySymbol.set(fullName.slice(1), file.name);
     }
   }
 
-  fileNamed(name: string): Buffer | undefined {
+  findByName(name: string): Buffer | undefined {
     return this.#files.get(name);
   }
 
-  /** The symbol may be a service, a method, a message or an enumeration, fully qualified. */
-  fileOf(symbol: string): Buffer | undefined {
-    return this.fileNamed(this.#fileOfSymbol.get(symbol) ?? '');
+  /** Finds the file that declares a fully qualified service, method, message or enum. */
+  findBySymbol(symbol: string): Buffer | undefined {
+    return this.findByName(this.#fileBySymbol.get(symbol) ?? '');
   }
 }
 
-/** Adds a file to the root. What no file before it declared is its own. */
+/** Parses a file into `root`. Declarations that have no file name yet belong to this file. */
 function parse(name: string, text: string, root: protobuf.Root): ParsedFile {
   const { package: scope = '', imports = [] } = protobuf.parse(text, root, { keepCase: true });
-  const space = root.lookup(scope);
-  const all = space instanceof protobuf.Namespace ? space.nestedArray : [];
+  const namespace = root.lookup(scope);
+  const all = namespace instanceof protobuf.Namespace ? namespace.nestedArray : [];
   const declared = all.filter(({ filename }) => filename === null);
-  for (const one of declared) one.filename = name;
+  for (const declaration of declared) declaration.filename = name;
   return { name, package: scope, imports, declared };
 }
 
-/** An object and everything that has a name inside it. */
-function withInner(one: protobuf.ReflectionObject): protobuf.ReflectionObject[] {
-  const inner = one instanceof protobuf.Namespace ? one.nestedArray : [];
-  const methods = one instanceof protobuf.Service ? one.methodsArray : [];
-  return [one, ...inner.flatMap(withInner), ...methods];
+/** Returns a declaration and all declarations nested in it. */
+function withNested(declaration: protobuf.ReflectionObject): protobuf.ReflectionObject[] {
+  const inner = declaration instanceof protobuf.Namespace ? declaration.nestedArray : [];
+  const methods = declaration instanceof protobuf.Service ? declaration.methodsArray : [];
+  return [declaration, ...inner.flatMap(withNested), ...methods];
+}
+
+function encodeFile({ name, package: packageName, imports, declared }: ParsedFile): Buffer {
+  // Loaded on demand to keep it out of node start-up.
+  const require = createRequire(import.meta.url);
+  const { FileDescriptorProto } = require('protobufjs/ext/descriptor.js') as typeof descriptor;
+  const file = FileDescriptorProto.fromObject({
+    name,
+    package: packageName,
+    dependency: imports,
+    messageType: declared.filter((item) => item instanceof protobuf.Type).map(describeMessage),
+    enumType: declared.filter((item) => item instanceof protobuf.Enum).map(describeEnum),
+    service: declared.filter((item) => item instanceof protobuf.Service).map(describeService),
+    syntax: 'proto3',
+  });
+  return Buffer.from(FileDescriptorProto.encode(file).finish());
+}
+
+function describeMessage(type: protobuf.Type): object {
+  const fields: protobuf.FieldBase[] = type.fieldsArray;
+  // The synthetic oneofs of optional fields must come last.
+  const oneofs = type.oneofsArray.toSorted(
+    (a, b) => Number(a.isProto3Optional) - Number(b.isProto3Optional),
+  );
+  return {
+    name: type.name,
+    field: fields.map((field) => describeField(field, oneofs)),
+    nestedType: [
+      ...fields.filter((field) => field instanceof protobuf.MapField).map(describeMapEntry),
+      ...type.nestedArray.filter((item) => item instanceof protobuf.Type).map(describeMessage),
+    ],
+    enumType: type.nestedArray.filter((item) => item instanceof protobuf.Enum).map(describeEnum),
+    oneofDecl: oneofs.map(({ name }) => ({ name })),
+  };
+}
+
+function describeField(field: protobuf.FieldBase, oneofs: readonly protobuf.OneOf[]): object {
+  const { name, partOf } = field;
+  const type = field.map
+    ? { type: 'TYPE_MESSAGE', typeName: `${field.parent?.fullName}.${entryName(name)}` }
+    : describeType(field);
+  return {
+    name,
+    jsonName: jsonName(name),
+    number: field.id,
+    label: field.repeated || field.map ? 'LABEL_REPEATED' : 'LABEL_OPTIONAL',
+    ...type,
+    ...(partOf !== null && { oneofIndex: oneofs.indexOf(partOf) }),
+    ...(partOf?.isProto3Optional === true && { proto3Optional: true }),
+  };
+}
+
+/** `map<K, V> facts` is shorthand for a repeated nested message named `FactsEntry`. */
+function describeMapEntry(field: protobuf.MapField): object {
+  const label = 'LABEL_OPTIONAL';
+  const keyType = describeType({ type: field.keyType, resolvedType: null });
+  return {
+    name: entryName(field.name),
+    field: [
+      { name: 'key', jsonName: 'key', number: 1, label, ...keyType },
+      { name: 'value', jsonName: 'value', number: 2, label, ...describeType(field) },
+    ],
+    options: { mapEntry: true },
+  };
+}
+
+function describeType({
+  type,
+  resolvedType,
+}: Pick<protobuf.Field, 'type' | 'resolvedType'>): object {
+  if (resolvedType === null) return { type: `TYPE_${type.toUpperCase()}` };
+  const isEnum = resolvedType instanceof protobuf.Enum;
+  return { type: isEnum ? 'TYPE_ENUM' : 'TYPE_MESSAGE', typeName: resolvedType.fullName };
+}
+
+function describeEnum(type: protobuf.Enum): object {
+  return {
+    name: type.name,
+    value: Object.entries(type.values).map(([name, number]) => ({ name, number })),
+  };
+}
+
+function describeService({ name, methodsArray }: protobuf.Service): object {
+  return {
+    name,
+    method: methodsArray.map((method) => ({
+      name: method.name,
+      inputType: method.resolvedRequestType?.fullName,
+      outputType: method.resolvedResponseType?.fullName,
+      clientStreaming: method.requestStream,
+      serverStreaming: method.responseStream,
+    })),
+  };
+}
+
+/** `maybe_written` → `MaybeWrittenEntry`. */
+function entryName(name: string): string {
+  const camel = jsonName(name);
+  return `${camel.slice(0, 1).toUpperCase()}${camel.slice(1)}Entry`;
+}
+
+function jsonName(name: string): string {
+  return name.replaceAll(/_+(.?)/g, (_all, next: string) => next.toUpperCase());
 }

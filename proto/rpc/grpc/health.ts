@@ -1,27 +1,22 @@
 /**
- * `grpc.health.v1`: tells load balancers, probes of readiness and people whether the node is ready, as `/readyz`
- * does. The whole server has one state; asking for a service that it does not have is told apart.
- *
- * | message | field |
- * |---|---|
- * | HealthCheckRequest | 1 service (string) |
- * | HealthCheckResponse | 1 status (1 SERVING, 2 NOT_SERVING, 3 SERVICE_UNKNOWN) |
+ * The `grpc.health.v1` service, which reports the same readiness as `/readyz`. All services of a
+ * server share one status.
  */
-import protobuf from 'protobufjs/minimal.js';
-import { counted, guarded } from '../../codegen/runtime.ts';
 import { HighwaterError } from '../../model/errors.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { RpcStream, StreamMethod, UnaryMethod } from '../../runtime/rpc.ts';
-import type { HandlerTable } from '../handler-table.ts';
+import type { HandlerTable } from '../call-acceptor.ts';
+import { standardMethod } from './standard-methods.ts';
 
-const { Reader, Writer } = protobuf;
+export const healthProtoFile = 'grpc/health/v1/health.proto';
 
+// Values of HealthCheckResponse.ServingStatus.
 const serving = 1;
 const notServing = 2;
 const serviceUnknown = 3;
 
-/** Readiness has many causes and no event: while somebody watches, it is looked at so often. */
-const lookMs = 250;
+/** Readiness has no change event, so it is polled while there are watchers. */
+const pollIntervalMs = 250;
 
 interface HealthRequest {
   readonly service: string;
@@ -31,67 +26,29 @@ interface HealthResponse {
   readonly status: number;
 }
 
-const requestCodec = {
-  encode: (message: HealthRequest) => [
-    message.service === ''
-      ? Buffer.alloc(0)
-      : Writer.create().uint32(10).string(message.service).finish(),
-  ],
-  decode: (bytes: Buffer): HealthRequest =>
-    guarded('HealthCheckRequest', bytes, (reader) => {
-      let service = '';
-      while (reader.pos < reader.len) {
-        const tag = reader.uint32();
-        if (tag === 10) service = counted(reader.string());
-        else reader.skipType(tag & 7);
-      }
-      return { service };
-    }),
-};
-
-const responseCodec = {
-  encode: (message: HealthResponse) => [Writer.create().uint32(8).int32(message.status).finish()],
-  decode(bytes: Buffer): HealthResponse {
-    const reader = Reader.create(bytes);
-    let status = 0;
-    while (reader.pos < reader.len) {
-      const tag = reader.uint32();
-      if (tag === 8) status = reader.int32();
-      else reader.skipType(tag & 7);
-    }
-    return { status };
-  },
-};
-
 export const healthCheck: UnaryMethod<HealthRequest, HealthResponse> = {
   kind: 'unary',
-  path: '/grpc.health.v1.Health/Check',
-  request: requestCodec,
-  response: responseCodec,
+  ...standardMethod(healthProtoFile, 'grpc.health.v1.Health', 'Check'),
 };
 
 export const healthWatch: StreamMethod<HealthRequest, HealthResponse> = {
   kind: 'stream',
-  path: '/grpc.health.v1.Health/Watch',
-  request: requestCodec,
-  response: responseCodec,
+  ...standardMethod(healthProtoFile, 'grpc.health.v1.Health', 'Watch'),
 };
 
-/** The health of one server. */
 export class HealthService {
   readonly #handlers: HandlerTable;
   readonly #clock: Clock;
   readonly #isReady: () => boolean;
-  /** What each was told last. */
+  /** The last status sent to each watcher. */
   readonly #watchers = new Map<RpcStream<HealthResponse>, number>();
-  #look: Timer | undefined;
+  #pollTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(handlers: HandlerTable, clock: Clock, isReady: () => boolean) {
     this.#handlers = handlers;
     this.#clock = clock;
     this.#isReady = isReady;
-    // Both messages are read by the codec, so the handlers only see what is well-formed.
     handlers.unary(healthCheck, (request) => Promise.resolve(this.#check(request.service)));
     handlers.stream(healthWatch, (stream) => ({
       onMessage: (request) => this.#watch(stream, request.service),
@@ -102,43 +59,46 @@ export class HealthService {
     }));
   }
 
-  /** Tells all watchers NOT_SERVING and ends their streams: a watcher must not hold up a stop. */
+  /** Sends NOT_SERVING to all watchers and ends their streams, so they cannot delay shutdown. */
   stop(): void {
     this.#isStopped = true;
-    this.#look?.cancel();
-    for (const [stream, told] of this.#watchers) {
-      if (told !== notServing) stream.send({ status: notServing });
+    this.#pollTimer?.cancel();
+    for (const [stream, lastStatus] of this.#watchers) {
+      if (lastStatus !== notServing) stream.send({ status: notServing });
       stream.end();
     }
   }
 
   #check(service: string): HealthResponse {
-    if (!this.#knows(service)) {
-      throw new HighwaterError('UNKNOWN_SERVICE', `this server has no service ${service}`);
+    if (!this.#hasService(service)) {
+      throw new HighwaterError('UNKNOWN_SERVICE', `this server has no service named "${service}"`);
     }
     return { status: this.#status() };
   }
 
   #watch(stream: RpcStream<HealthResponse>, service: string): void {
     if (this.#watchers.has(stream)) {
-      throw new HighwaterError('INVALID_REQUEST', 'a watch of health asks once');
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        'Health.Watch accepts only one request per stream',
+      );
     }
-    this.#tell(stream, this.#knows(service) ? this.#status() : serviceUnknown);
-    this.#lookLater();
+    this.#send(stream, this.#hasService(service) ? this.#status() : serviceUnknown);
+    this.#schedulePoll();
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     if (this.#isStopped || this.#watchers.size === 0) return;
-    this.#look ??= this.#clock.after(lookMs, () => {
-      this.#look = undefined;
+    this.#pollTimer ??= this.#clock.after(pollIntervalMs, () => {
+      this.#pollTimer = undefined;
       const status = this.#status();
-      for (const [stream, told] of this.#watchers)
-        if (told !== status && told !== serviceUnknown) this.#tell(stream, status);
-      this.#lookLater();
+      for (const [stream, lastStatus] of this.#watchers)
+        if (lastStatus !== status && lastStatus !== serviceUnknown) this.#send(stream, status);
+      this.#schedulePoll();
     });
   }
 
-  #tell(stream: RpcStream<HealthResponse>, status: number): void {
+  #send(stream: RpcStream<HealthResponse>, status: number): void {
     this.#watchers.set(stream, status);
     stream.send({ status });
   }
@@ -147,7 +107,7 @@ export class HealthService {
     return !this.#isStopped && this.#isReady() ? serving : notServing;
   }
 
-  #knows(service: string): boolean {
+  #hasService(service: string): boolean {
     return service === '' || this.#handlers.services().includes(service);
   }
 }

@@ -1,50 +1,58 @@
-/**
- * `grpc.reflection.v1` and `v1alpha`: lets grpcurl and its like call a server without its .proto files.
- *
- * | message | fields used |
- * |---|---|
- * | ServerReflectionRequest | 1 host, 3 file by name, 4 file containing symbol, 7 list services |
- * | ServerReflectionResponse | 1 host, 2 the request, 4 files, 6 services, 7 error |
- */
-import { counted, guarded, type Reader, Writer } from '../../codegen/runtime.ts';
+/** gRPC server reflection, which lets tools such as grpcurl work without the .proto files. */
+import { status } from '@grpc/grpc-js';
 import type { StreamMethod } from '../../runtime/rpc.ts';
-import type { HandlerTable } from '../handler-table.ts';
+import type { HandlerTable } from '../call-acceptor.ts';
 import { DescriptorIndex, type SchemaFiles } from './descriptor-index.ts';
+import { healthProtoFile } from './health.ts';
+import { standardMethod } from './standard-methods.ts';
 
-type Question =
-  | { readonly kind: 'file'; readonly name: string }
-  | { readonly kind: 'symbol'; readonly name: string }
-  | { readonly kind: 'services' }
-  | { readonly kind: 'unsupported' };
-
+/** The supported fields of ServerReflectionRequest. At most one of the optional ones is set. */
 interface ReflectionRequest {
-  /** As it came, since the answer repeats it. */
-  readonly bytes: Buffer;
   readonly host: string;
-  readonly question: Question;
+  readonly listServices?: string;
+  readonly fileByFilename?: string;
+  readonly fileContainingSymbol?: string;
 }
 
-interface ReflectionResponse {
-  readonly request: ReflectionRequest;
-  readonly answer:
-    | { readonly kind: 'files'; readonly files: readonly Buffer[] }
-    | { readonly kind: 'services'; readonly names: readonly string[] }
-    | { readonly kind: 'error'; readonly code: number; readonly message: string };
-}
+type ReflectionResult =
+  | { readonly listServicesResponse: { service: { name: string }[] } }
+  | { readonly fileDescriptorResponse: { fileDescriptorProto: Buffer[] } }
+  | { readonly errorResponse: { errorCode: status; errorMessage: string } };
 
-const notFound = 5;
-const unimplemented = 12;
+type ReflectionResponse = ReflectionResult & {
+  readonly validHost: string;
+  readonly originalRequest: ReflectionRequest;
+};
 
-/** Registers both versions of the service. The schema is read at the first question. */
+const versions = ['v1', 'v1alpha'];
+const protoFile = (version: string): string => `grpc/reflection/${version}/reflection.proto`;
+
+/** Reflection must describe every service that it lists, including the standard ones. */
+export const standardProtoFiles = [healthProtoFile, ...versions.map(protoFile)];
+
+/** Registers both versions of the service. The schema is parsed on the first request. */
 export function addReflection(handlers: HandlerTable, schema: SchemaFiles): void {
   let index: DescriptorIndex | undefined;
-  for (const version of ['v1', 'v1alpha']) {
-    handlers.stream(reflectionMethod(version), (stream) => ({
+  for (const version of versions) {
+    const service = `grpc.reflection.${version}.ServerReflection`;
+    const method: StreamMethod<ReflectionRequest, ReflectionResponse> = {
+      kind: 'stream',
+      ...standardMethod(protoFile(version), service, 'ServerReflectionInfo'),
+    };
+    handlers.stream(method, (stream) => ({
       onMessage: (request) => {
-        index ??= new DescriptorIndex(schema);
-        const hasRoom = stream.send({ request, answer: answer(request.question, index, handlers) });
-        // An answer repeats its question: who does not read the one is not heard with the next.
-        if (!hasRoom) stream.pause();
+        index ??= new DescriptorIndex({
+          ...schema,
+          files: [...standardProtoFiles, ...schema.files],
+        });
+        const result = lookUp(request, index, handlers);
+        const hasCapacity = stream.send({
+          validHost: request.host,
+          originalRequest: request,
+          ...result,
+        });
+        // Each response echoes its request, so stop reading from a client that does not read.
+        if (!hasCapacity) stream.pause();
       },
       onDrain: () => stream.resume(),
       onClose() {},
@@ -52,74 +60,26 @@ export function addReflection(handlers: HandlerTable, schema: SchemaFiles): void
   }
 }
 
-function answer(
-  question: Question,
+function lookUp(
+  request: ReflectionRequest,
   index: DescriptorIndex,
   handlers: HandlerTable,
-): ReflectionResponse['answer'] {
-  switch (question.kind) {
-    case 'services':
-      return { kind: 'services', names: handlers.services().sort() };
-    case 'file':
-    case 'symbol': {
-      const { kind, name } = question;
-      const file = kind === 'file' ? index.fileNamed(name) : index.fileOf(name);
-      if (file !== undefined) return { kind: 'files', files: [file] };
-      return { kind: 'error', code: notFound, message: `${kind} not found: ${name}` };
-    }
-    case 'unsupported':
-      return { kind: 'error', code: unimplemented, message: 'proto3 has no extensions' };
+): ReflectionResult {
+  const { listServices, fileByFilename: file, fileContainingSymbol: symbol } = request;
+  if (listServices !== undefined) {
+    const names = handlers.services().sort();
+    return { listServicesResponse: { service: names.map((name) => ({ name })) } };
   }
-}
-
-function reflectionMethod(version: string): StreamMethod<ReflectionRequest, ReflectionResponse> {
+  if (file !== undefined) return fileResult(index.findByName(file), `file not found: ${file}`);
+  if (symbol !== undefined)
+    return fileResult(index.findBySymbol(symbol), `symbol not found: ${symbol}`);
   return {
-    kind: 'stream',
-    path: `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
-    request: {
-      encode: (request) => [request.bytes],
-      decode: (bytes) =>
-        guarded('ServerReflectionRequest', bytes, (reader) => readRequest(reader, bytes)),
-    },
-    response: {
-      encode: (response) => [encodeResponse(response)],
-      decode: () => {
-        throw new TypeError('only foreign clients read the answers of reflection');
-      },
-    },
+    errorResponse: { errorCode: status.UNIMPLEMENTED, errorMessage: 'proto3 has no extensions' },
   };
 }
 
-function readRequest(reader: Reader, bytes: Buffer): ReflectionRequest {
-  let host = '';
-  let question: Question = { kind: 'unsupported' };
-  while (reader.pos < reader.len) {
-    const tag = reader.uint32();
-    if (tag === 10) host = counted(reader.string());
-    else if (tag === 26) question = { kind: 'file', name: counted(reader.string()) };
-    else if (tag === 34) question = { kind: 'symbol', name: counted(reader.string()) };
-    else if (tag === 58) {
-      question = { kind: 'services' };
-      reader.skipType(2);
-    } else reader.skipType(tag & 7);
-  }
-  return { bytes, host, question };
-}
-
-function encodeResponse({ request, answer }: ReflectionResponse): Uint8Array {
-  const writer = Writer.create().uint32(10).string(request.host).uint32(18).bytes(request.bytes);
-  switch (answer.kind) {
-    case 'files':
-      writer.uint32(34).fork();
-      for (const file of answer.files) writer.uint32(10).bytes(file);
-      break;
-    case 'services':
-      writer.uint32(50).fork();
-      for (const name of answer.names) writer.uint32(10).fork().uint32(10).string(name).ldelim();
-      break;
-    case 'error':
-      writer.uint32(58).fork().uint32(8).int32(answer.code).uint32(18).string(answer.message);
-      break;
-  }
-  return writer.ldelim().finish();
+function fileResult(descriptor: Buffer | undefined, errorMessage: string): ReflectionResult {
+  return descriptor === undefined
+    ? { errorResponse: { errorCode: status.NOT_FOUND, errorMessage } }
+    : { fileDescriptorResponse: { fileDescriptorProto: [descriptor] } };
 }

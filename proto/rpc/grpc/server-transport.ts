@@ -1,73 +1,70 @@
 /**
- * A call taken over from grpc-js below its Node streams, so that one message at a time is read and
- * back-pressure is exact.
+ * Adapts a raw grpc-js server call to ServerTransport. It reads one message at a time for exact
+ * backpressure, and charges buffered requests and responses to the server's memory budgets.
  */
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { totalLength } from '../../model/buffer-retention.ts';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
+import { type BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
+import { errorToStatus, type RpcStatus } from '../status.ts';
 import type {
   AcceptCall,
   IncomingCall,
   ServerTransport,
   ServerTransportListener,
-} from '../call/transport.ts';
-import { errorToStatus, type RpcStatus } from '../status.ts';
-import { type InTurn, WaitingWork } from './connection-turns.ts';
-import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
-import type { HeldBytes, HeldShare } from './held-bytes.ts';
-import type { Inflate } from './inflation.ts';
-import { headBytes, MessageFlags } from './message-flags.ts';
-import { grpcStatusOf, headersOf, trailersOf } from './metadata.ts';
-import { resetSoon } from './reset-soon.ts';
-import { ropeSupport } from './rope-support.ts';
-import type { ServerHttp2Stream } from './server-internals.ts';
-import type { StrangerPace } from './stranger-pace.ts';
-import type { Admit } from './strangers.ts';
-import { messageOf } from './write-batch.ts';
+} from '../transport.ts';
+import { CallAdmission } from './admission.ts';
+import { DroppableWork, type Schedule } from './call-scheduler.ts';
+import { metadataToHeaders, statusToTrailers, toGrpcStatusCode } from './metadata.ts';
+import { CompressionFlags, type Decompress } from './shims/decompression.ts';
+import {
+  type DirectStream,
+  frameHeaderBytes,
+  isDirectStream,
+  writeDirectly,
+} from './shims/direct-write.ts';
+import { resetSoon } from './shims/http2-teardown.ts';
+import { ropeSupport, toGrpcMessage } from './shims/rope.ts';
+import type { ServerHttp2Stream } from './shims/server-internals.ts';
 
 const noErrorCode = 0;
-/** Of HTTP/2; to callers of gRPC it is RESOURCE_EXHAUSTED. */
+/** The HTTP/2 error code that gRPC clients report as RESOURCE_EXHAUSTED. */
 const enhanceYourCalm = 11;
 
-/** What is had of a call before the library sees it. */
+/** State captured from an HTTP/2 stream before grpc-js turns it into a call. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
-  readonly inTurn: InTurn;
-  /** Undefined where its messages are not compressed. */
-  readonly inflate: Inflate | undefined;
+  readonly schedule: Schedule;
+  /** Undefined if the call does not use compression. */
+  readonly decompress: Decompress | undefined;
 }
 
-/** What a call needs of its server; its stream is absent if the library does not let us have it. */
-export interface ServerTransportOptions extends Partial<ArrivingStream> {
+/** The fields of `ArrivingStream` are absent if the shims could not hook into grpc-js. */
+interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly path: string;
-  readonly admit: Admit;
-  readonly pace: StrangerPace;
+  readonly admission: CallAdmission;
   readonly accept: AcceptCall;
-  /** Messages that are not complete or not taken yet. */
-  readonly received: HeldBytes;
-  /** Answers that were given at once and are not read yet; streams have their own bound until they end. */
-  readonly answers: HeldBytes;
+  /** Request bytes that have been received but not yet delivered to a handler. */
+  readonly requestBudget: MemoryBudget;
+  /** Unread responses of unary calls and closed streams. Open streams have their own limit. */
+  readonly responseBudget: MemoryBudget;
 }
 
-/**
- * The server's end of one call, taken from grpc-js below its Node streams: one message is read at a
- * time, and messages of one turn leave as one write.
- */
 export class GrpcServerTransport implements ServerTransport {
   readonly #call: ServerInterceptingCallInterface;
   readonly #options: ServerTransportOptions;
-  readonly #received: HeldShare;
-  readonly #answer: HeldShare;
-  readonly #flags = new MessageFlags();
+  readonly #requestMemory: BudgetAccount;
+  readonly #responseMemory: BudgetAccount;
+  readonly #flags = new CompressionFlags();
   readonly #direct: DirectStream | undefined;
   #listener: ServerTransportListener | undefined;
-  /** Of a stranger: its place, and what it has sent. */
-  #stranger: { readonly place: HeldShare; bytes: number } | undefined;
-  /** Its latest message or end; one waits at a time. */
-  #waiting: WaitingWork | undefined;
+  /** Set for an unauthenticated health call: its admission slot and the bytes it has sent. */
+  #unauthenticated: { readonly slot: BudgetAccount; bytes: number } | undefined;
+  /** The delivery that is waiting in the scheduler. There is at most one. */
+  #pendingDelivery: DroppableWork | undefined;
   /** Set by `open`, which only streams call. */
   #isStream = false;
   #hasSentHeaders = false;
@@ -78,34 +75,29 @@ export class GrpcServerTransport implements ServerTransport {
     this.#call = call;
     this.#options = options;
     this.#direct = isDirectStream(options.http2Stream) ? options.http2Stream : undefined;
-    this.#received = options.received.share({
-      remote: () => call.getPeer(),
-      end: () => this.#exceed(),
-    });
-    this.#answer = options.answers.share({
-      remote: () => call.getPeer(),
-      end: () => this.#cut(),
-    });
+    const remote = (): string => call.getPeer();
+    this.#requestMemory = options.requestBudget.open(remote, () => this.#rejectOverloaded());
+    this.#responseMemory = options.responseBudget.open(remote, () => this.#abort());
     // Attached after grpc-js has paused the stream, so it does not set the stream flowing.
-    options.http2Stream?.on('data', (chunk) => this.#count(chunk));
+    options.http2Stream?.on('data', (chunk) => this.#onData(chunk));
     options.http2Stream?.once('close', () => {
-      this.#releaseReceived();
-      this.#answer.release();
-      this.#stranger?.place.release();
+      this.#releaseRequests();
+      this.#responseMemory.close();
+      this.#unauthenticated?.slot.close();
     });
   }
 
-  /** Takes the call over; the handler that grpc-js knows for the path is never run. */
+  /** Called by grpc-js once the call is set up. */
   start(): void {
     this.#call.start({
-      onReceiveMetadata: (metadata) => this.#begin(this.#incoming(metadata)),
-      onReceiveMessage: (message: Buffer) => this.#take(message),
-      onReceiveHalfClose: () => this.#halfClosed(),
+      onReceiveMetadata: (metadata) => this.#admit(this.#toIncomingCall(metadata)),
+      onReceiveMessage: (message: Buffer) => this.#onMessage(message),
+      onReceiveHalfClose: () => this.#onHalfClose(),
       onCancel: () => {
-        // The library has given a status by itself, as it does at the caller's deadline.
+        // grpc-js may have sent a status itself, e.g. at the deadline. Free any partial request.
         if (!this.#isClosed && !this.#isHalfClosed) this.#reset(noErrorCode);
         this.#isClosed = true;
-        this.#releaseReceived();
+        this.#releaseRequests();
         this.#listener?.onClose();
       },
     });
@@ -117,19 +109,19 @@ export class GrpcServerTransport implements ServerTransport {
     this.#call.sendMetadata(new Metadata());
   }
 
-  /** Read at each batch, and a batch is written in the same turn. */
+  /** Cannot change between this check and the write, which happen in the same tick. */
   get canCoalesce(): boolean {
-    return ropeSupport.isProven;
+    return ropeSupport.isVerified;
   }
 
   write(batch: readonly RpcBytes[], done: () => void): void {
     if (!this.#isClosed && !this.#isStream && this.#options.http2Stream !== undefined)
-      this.#answer.hold(batch.reduce((sum, parts) => sum + totalLength(parts), 0));
-    // Also where that was too much, and this call is the one that is cut.
+      this.#responseMemory.charge(batch.reduce((sum, parts) => sum + totalLength(parts), 0));
+    // Check again, because the charge may have evicted this very call.
     if (this.#isClosed) return;
     if (this.#direct === undefined) {
       this.#hasSentHeaders = true;
-      this.#call.sendMessage(messageOf(batch), done);
+      this.#call.sendMessage(toGrpcMessage(batch), done);
       return;
     }
     if (!this.#hasSentHeaders) this.#call.sendMetadata(new Metadata());
@@ -145,83 +137,83 @@ export class GrpcServerTransport implements ServerTransport {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#call.sendStatus({
-      code: grpcStatusOf(status.code),
+      code: toGrpcStatusCode(status.code),
       details: status.message,
-      metadata: trailersOf(status),
+      metadata: statusToTrailers(status),
     });
     if (!this.#isHalfClosed) this.#resetAfterStatus();
-    // What it has not sent stays ahead of the status, and its handler counts that no more.
-    if (this.#isStream) this.#answer.hold(this.#options.http2Stream?.writableLength ?? 0);
+    // Unsent messages stay queued ahead of the status, and the stream's own limit no longer
+    // applies.
+    if (this.#isStream) this.#responseMemory.charge(this.#options.http2Stream?.writableLength ?? 0);
   }
 
   schedule(work: () => void): void {
-    if (this.#options.inTurn === undefined) work();
-    else this.#options.inTurn(work);
+    if (this.#options.schedule === undefined) work();
+    else this.#options.schedule(work);
   }
 
-  #begin(call: IncomingCall): void {
-    const { http2Stream, pace } = this.#options;
+  #admit(call: IncomingCall): void {
+    const { http2Stream, admission } = this.#options;
     try {
-      const place = this.#options.admit(call, {
-        remote: () => call.remote,
-        end: () => this.#cut(),
-      });
-      if (place !== undefined) this.#stranger = { place, bytes: 0 };
-      else if (http2Stream !== undefined) pace.vouchFor(http2Stream);
-    } catch (refusal) {
-      return this.close(errorToStatus(refusal));
+      const slot = admission.admit(call, http2Stream, () => this.#abort());
+      if (slot !== undefined) this.#unauthenticated = { slot, bytes: 0 };
+    } catch (error) {
+      return this.close(errorToStatus(error));
     }
     this.#listener = this.#options.accept(call, this);
-    if (http2Stream !== undefined) this.#stranger?.place.hold(1);
+    if (http2Stream !== undefined) this.#unauthenticated?.slot.charge(1);
   }
 
-  #count(chunk: Buffer): void {
-    if (this.#options.inflate !== undefined) this.#flags.received(chunk);
-    this.#received.hold(chunk.length);
-    if (this.#stranger === undefined) return;
-    this.#stranger.bytes += chunk.length;
-    if (this.#stranger.bytes > limits.maxRpcUnauthenticatedBytes) this.#cut();
+  #onData(chunk: Buffer): void {
+    if (this.#options.decompress !== undefined) this.#flags.scan(chunk);
+    this.#requestMemory.charge(chunk.length);
+    if (this.#unauthenticated === undefined) return;
+    this.#unauthenticated.bytes += chunk.length;
+    if (this.#unauthenticated.bytes > limits.maxRpcUnauthenticatedBytes) this.#abort();
   }
 
-  #take(message: Buffer): void {
-    const { inflate } = this.#options;
-    if (inflate === undefined || !this.#flags.take()) return this.#hand(message, message.length);
-    const bytesMax =
-      this.#stranger === undefined ? limits.maxRpcMessageBytes : limits.maxRpcUnauthenticatedBytes;
-    inflate(message, bytesMax, () => !this.#isClosed).then(
-      (inflated) => this.#hand(inflated, message.length),
+  #onMessage(message: Buffer): void {
+    const { decompress } = this.#options;
+    if (decompress === undefined || !this.#flags.take())
+      return this.#dispatch(message, message.length);
+    const maxBytes =
+      this.#unauthenticated === undefined
+        ? limits.maxRpcMessageBytes
+        : limits.maxRpcUnauthenticatedBytes;
+    decompress(message, maxBytes, () => !this.#isClosed).then(
+      (decompressed) => this.#dispatch(decompressed, message.length),
       (caught: unknown) => this.close(errorToStatus(caught)),
     );
   }
 
-  #hand(message: Buffer, wireBytes: number): void {
+  #dispatch(message: Buffer, wireBytes: number): void {
     if (this.#options.http2Stream === undefined) return this.#deliver(message);
-    if (this.#isStream) return this.#handInTurn(message, wireBytes);
-    // A unary call keeps its request until the caller ends its side, which the caller need not do.
-    this.#received.letGo(headBytes + wireBytes);
-    this.#received.hold(message.length);
+    if (this.#isStream) return this.#queueStreamMessage(message, wireBytes);
+    // A unary request is buffered until the client half-closes, which it may never do.
+    this.#requestMemory.release(frameHeaderBytes + wireBytes);
+    this.#requestMemory.charge(message.length);
     this.#deliver(message);
   }
 
-  /** While it waits for its turn it counts as unfinished, with what it has inflated to. */
-  #handInTurn(message: Buffer, wireBytes: number): void {
+  /** A queued message stays charged to the budget, including its growth from decompression. */
+  #queueStreamMessage(message: Buffer, wireBytes: number): void {
     const grownBytes = Math.max(0, message.length - wireBytes);
-    this.#received.hold(grownBytes);
-    this.#deliverInTurn(() => {
-      this.#received.letGo(headBytes + wireBytes + grownBytes);
+    this.#requestMemory.charge(grownBytes);
+    this.#scheduleDelivery(() => {
+      this.#requestMemory.release(frameHeaderBytes + wireBytes + grownBytes);
       this.#deliver(message);
     });
   }
 
-  #deliverInTurn(deliver: () => void): void {
-    this.#waiting = new WaitingWork(deliver);
-    this.schedule(this.#waiting.run);
+  #scheduleDelivery(deliver: () => void): void {
+    this.#pendingDelivery = new DroppableWork(deliver);
+    this.schedule(this.#pendingDelivery.run);
   }
 
-  /** What is not counted any more must not stay in line. */
-  #releaseReceived(): void {
-    this.#received.release();
-    this.#waiting?.drop();
+  /** Also drops the queued message, which would otherwise hold memory that nothing accounts for. */
+  #releaseRequests(): void {
+    this.#requestMemory.close();
+    this.#pendingDelivery?.drop();
   }
 
   #deliver(message: Buffer): void {
@@ -229,11 +221,11 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   /**
-   * A caller that has its status may still send: its stream, and what was received in part, would stay
-   * for as long as it likes. HTTP/2 lets a server reset the stream once its answer is complete.
+   * Resets the stream once the response is complete, as HTTP/2 allows. Otherwise, a client that
+   * never half-closes could keep the stream and its partial request alive indefinitely.
    */
   #resetAfterStatus(): void {
-    // A status without anything before it leaves as one header block: there are no trailers to wait for.
+    // Without earlier headers, the status is sent as a single header block and has no trailers.
     if (this.#hasSentHeaders)
       this.#options.http2Stream?.once('wantTrailers', () => this.#reset(noErrorCode));
     else this.#reset(noErrorCode);
@@ -248,50 +240,53 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   /**
-   * A caller that cancels ends its side and resets the stream in one write, and a connection that
-   * breaks ends it too: only an end that no reset follows at once is the end of the messages. A unary
-   * call need not wait, since its request is complete either way.
+   * A cancellation or a broken connection also looks like a half-close, followed by a reset. A
+   * stream therefore waits one tick to see whether the reset comes. A unary call need not wait,
+   * because its request is complete either way.
    */
-  #halfClosed(): void {
+  #onHalfClose(): void {
     const deliver = () => {
       if (this.#isClosed || this.#options.http2Stream?.aborted === true) return;
       this.#isHalfClosed = true;
-      if (!this.#isStream) this.#received.release();
+      if (!this.#isStream) this.#requestMemory.close();
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
-    else this.#deliverInTurn(deliver);
+    else this.#scheduleDelivery(deliver);
   }
 
-  #exceed(): void {
+  #rejectOverloaded(): void {
     const error = new HighwaterError(
       'OVERLOADED',
-      'the server holds too many unfinished messages',
-      // Earlier messages of a stream may be under way.
+      'the server has reached its memory limit for buffered requests; retry later',
+      // Earlier messages of a stream may have been applied.
       { outcome: this.#isStream ? 'maybe-written' : 'not-written' },
     );
     this.close(errorToStatus(error));
-    this.#releaseReceived();
+    this.#releaseRequests();
     this.#listener?.onClose();
   }
 
-  /** A status would wait behind what nobody reads: only a reset is sure to reach the caller. */
-  #cut(): void {
-    this.#stranger?.place.release();
-    this.#answer.release();
+  /** Resets the stream. A status would be stuck behind responses that the client is not reading. */
+  #abort(): void {
+    this.#unauthenticated?.slot.close();
+    this.#responseMemory.close();
     this.#isClosed = true;
     this.#reset(enhanceYourCalm);
   }
 
-  #incoming(metadata: Metadata): IncomingCall {
+  #toIncomingCall(metadata: Metadata): IncomingCall {
     const deadline = this.#call.getDeadline();
-    const at = typeof deadline === 'number' ? deadline : deadline.getTime();
+    const deadlineAtMs = typeof deadline === 'number' ? deadline : deadline.getTime();
     return {
       path: this.#options.path,
-      headers: headersOf(metadata),
+      headers: metadataToHeaders(metadata),
       remote: this.#call.getPeer(),
       certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),
-      deadlineMs: at === Number.POSITIVE_INFINITY ? undefined : Math.max(0, at - Date.now()),
+      deadlineMs:
+        deadlineAtMs === Number.POSITIVE_INFINITY
+          ? undefined
+          : Math.max(0, deadlineAtMs - Date.now()),
     };
   }
 }

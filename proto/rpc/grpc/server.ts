@@ -1,12 +1,11 @@
 /**
- * The gRPC server of a node. Bounded in every direction: connections in all and by address, streams by
- * connection, bytes by message and in all, time by call, handshake and silence.
+ * A node's gRPC server. It limits every resource that a client can consume: connections, streams,
+ * buffered requests and responses, event-loop time, and the duration of calls and handshakes.
  */
 import {
   logVerbosity,
   Server,
   ServerCredentials,
-  type ServerInterceptingCall,
   type ServerInterceptingCallInterface,
   type ServerOptions,
   setLogVerbosity,
@@ -17,7 +16,18 @@ import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
-import { type Connection, limitConnections } from '../../runtime/node/connection-limits.ts';
+import { MemoryBudget } from '../../runtime/memory-budget.ts';
+import {
+  type Connection,
+  type Listener,
+  limitConnections,
+} from '../../runtime/node/connection-limits.ts';
+import {
+  describeCertificateError,
+  formatRemoteAddress,
+  type ServerTls,
+} from '../../runtime/node/tls.ts';
+import { RateLimitedLogger } from '../../runtime/rate-limited-logger.ts';
 import type {
   RpcServer,
   StreamHandler,
@@ -25,39 +35,41 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../runtime/rpc.ts';
-import { CallAcceptor } from '../call/call-acceptor.ts';
-import { HandlerTable } from '../handler-table.ts';
-import { turnsByConnection } from './connection-turns.ts';
+import { CallAcceptor, HandlerTable } from '../call-acceptor.ts';
+import { type AuthenticateCall, CallAdmission } from './admission.ts';
+import { createCallScheduler } from './call-scheduler.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
-import { HeldBytes } from './held-bytes.ts';
-import { Inflation } from './inflation.ts';
 import { addReflection } from './reflection.ts';
-import { logRefusedCertificates } from './refused-certificates.ts';
-import { proveRopeSupport } from './rope-support.ts';
-import { ReloadableServerCredentials, type ServerTls } from './server-credentials.ts';
-import { hookSessions, setStreamWindow } from './server-internals.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
-import { Sessions } from './sessions.ts';
-import { StrangerPace } from './stranger-pace.ts';
-import { type Admit, type AuthenticateCall, admission } from './strangers.ts';
+import { Decompressor } from './shims/decompression.ts';
+import { verifyRopeSupport } from './shims/rope.ts';
+import { ReloadableServerCredentials } from './shims/server-credentials.ts';
+import {
+  hookSessions,
+  registerRawMethod,
+  SessionTracker,
+  setStreamWindow,
+  type TlsEvents,
+  takeOverCalls,
+} from './shims/server-internals.ts';
 
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly logger?: Logger;
-  /** Absent: plaintext. */
+  /** Omit for plaintext. */
   readonly tls?: ServerTls;
-  /** What reflection serves. Absent: no reflection. */
+  /** The schema to serve through reflection. Omit to disable reflection. */
   readonly schema?: SchemaFiles;
-  /** What health tells; calls are taken either way. Absent: ready until it stops. */
+  /** The readiness that the health service reports. It does not block calls. Defaults to ready. */
   readonly isReady?: () => boolean;
-  /** Absent: every caller is known. */
+  /** Omit to treat every client as authenticated. */
   readonly authenticate?: AuthenticateCall | undefined;
   readonly limits?: GrpcServerLimits;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
 
-/** Bounds that differ from proto/model/limits.ts; chiefly for tests. */
+/** Overrides for the defaults in proto/model/limits.ts. */
 export interface GrpcServerLimits {
   readonly maxConnections?: number;
   readonly maxConnectionsPerAddress?: number;
@@ -70,54 +82,61 @@ export interface GrpcServerLimits {
   readonly windowBytes?: number;
 }
 
+/** How long a stopping server waits for the statuses of cancelled calls to be delivered. */
+const finalStatusGraceMs = 250;
+
 export class GrpcServer implements RpcServer {
   readonly #options: GrpcServerOptions;
-  readonly #bounds: GrpcServerLimits;
+  readonly #overrides: GrpcServerLimits;
   readonly #logger: Logger;
   readonly #handlers = new HandlerTable();
   readonly #acceptor: CallAcceptor;
   readonly #health: HealthService;
-  readonly #sessions: Sessions;
-  /** Of each address that it listens on; also those that are no session yet, or no longer. */
+  readonly #sessions: SessionTracker;
+  /** The open sockets of each bound address, including those without an HTTP/2 session. */
   readonly #connections: ReadonlySet<Connection>[] = [];
-  readonly #received: HeldBytes;
-  readonly #answers: HeldBytes;
-  readonly #admit: Admit;
-  readonly #pace: StrangerPace;
-  readonly #turnsOf: ReturnType<typeof turnsByConnection>;
-  readonly #inflation = new Inflation();
+  readonly #requestBudget: MemoryBudget;
+  readonly #responseBudget: MemoryBudget;
+  readonly #admission: CallAdmission;
+  readonly #schedulerFor: ReturnType<typeof createCallScheduler>;
+  readonly #decompressor = new Decompressor();
   readonly #credentials: ReloadableServerCredentials | undefined;
   readonly #server: Server;
-  /** The HTTP/2 stream whose call grpc-js is setting up in this very turn. */
+  /** The HTTP/2 stream whose call grpc-js is setting up right now. */
   #arriving: ArrivingStream | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(options: GrpcServerOptions) {
     this.#options = options;
-    this.#bounds = options.limits ?? {};
+    this.#overrides = options.limits ?? {};
     this.#logger = options.logger ?? silentLogger;
     const { clock, onInvariantViolation, isReady = () => true } = options;
     this.#acceptor = new CallAcceptor({
       handlers: this.#handlers,
       clock,
-      defects: { logger: this.#logger, onInvariantViolation },
-      unaryDeadlineMsMax: this.#bounds.maxUnaryDeadlineMs ?? limits.maxRpcUnaryDeadlineMs,
+      errorSink: { logger: this.#logger, onInvariantViolation },
+      maxUnaryDeadlineMs: this.#overrides.maxUnaryDeadlineMs ?? limits.maxRpcUnaryDeadlineMs,
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
-    this.#sessions = new Sessions(options.clock);
-    this.#pace = new StrangerPace(clock, this.#logger);
-    this.#turnsOf = turnsByConnection(clock, () => this.#received.isHalfFull);
-    this.#received = new HeldBytes(
-      this.#bounds.maxReceiveBytes ?? limits.maxRpcReceiveBytes,
-      (remote) => this.#tellOf('unfinished messages', remote),
+    this.#sessions = new SessionTracker(options.clock);
+    this.#schedulerFor = createCallScheduler(
+      clock,
+      () => this.#requestBudget.used > this.#requestBudget.limit / 2,
     );
-    this.#answers = new HeldBytes(
-      this.#bounds.maxUnreadResponseBytes ?? limits.maxRpcUnreadResponseBytes,
-      (remote) => this.#tellOf('unread answers', remote),
+    this.#requestBudget = new MemoryBudget(
+      this.#overrides.maxReceiveBytes ?? limits.maxRpcReceiveBytes,
+      (remote) => this.#logEviction('buffered requests', remote),
     );
-    this.#admit = admission(options.authenticate, (remote) =>
-      this.#tellOf('calls for health', remote),
+    this.#responseBudget = new MemoryBudget(
+      this.#overrides.maxUnreadResponseBytes ?? limits.maxRpcUnreadResponseBytes,
+      (remote) => this.#logEviction('unread responses', remote),
     );
+    this.#admission = new CallAdmission({
+      clock,
+      logger: this.#logger,
+      authenticate: options.authenticate,
+      onOverflow: (remote) => this.#logEviction('unauthenticated health calls', remote),
+    });
     this.#credentials =
       options.tls === undefined ? undefined : new ReloadableServerCredentials(options.tls);
     this.#server = new Server(this.#serverOptions());
@@ -138,58 +157,64 @@ export class GrpcServer implements RpcServer {
   }
 
   async listen(host: string, port: number): Promise<number> {
-    // The library prints each header that it does not take, which may be a token, as often as a stranger likes.
+    // grpc-js prints every invalid header, which could leak a token or let any client flood the
+    // log.
     if (process.env['GRPC_VERBOSITY'] === undefined) setLogVerbosity(logVerbosity.NONE);
-    await proveRopeSupport(this.#logger);
+    await verifyRopeSupport(this.#logger);
     if (this.#options.schema !== undefined) addReflection(this.#handlers, this.#options.schema);
-    for (const path of this.#handlers.paths()) {
-      this.#server.register(path, neverRun, identity, identity, 'bidi');
-    }
-    const windowBytes = this.#bounds.windowBytes ?? limits.rpcWindowBytes;
+    for (const path of this.#handlers.paths()) registerRawMethod(this.#server, path);
+    const windowBytes = this.#overrides.windowBytes ?? limits.rpcWindowBytes;
     const missing = setStreamWindow(this.#server, windowBytes) ? [] : ['commonServerOptions'];
-    const bound = await this.#bind(host, port);
+    const boundPort = await this.#bind(host, port);
     missing.push(
       ...hookSessions(this.#server, {
         windowBytes,
         onServer: (server) => {
-          const open = limitConnections(server, {
-            maxConnections: this.#bounds.maxConnections ?? limits.maxRpcConnections,
-            maxConnectionsPerAddress:
-              this.#bounds.maxConnectionsPerAddress ?? limits.maxRpcConnectionsPerAddress,
-            name: 'rpc',
-            logger: this.#logger,
-          });
-          this.#connections.push(open);
-          logRefusedCertificates(server, this.#options.clock, this.#logger);
+          this.#limitConnections(server);
+          this.#logRejectedCertificates(server);
         },
-        onSession: (session) => this.#sessions.opened(session),
+        onSession: (session) => this.#sessions.add(session),
         onStream: (http2Stream, headers) => {
-          this.#pace.arrived(http2Stream);
-          const inTurn = this.#turnsOf(http2Stream);
-          this.#arriving = { http2Stream, inTurn, inflate: this.#inflation.takeOver(headers) };
+          this.#admission.onStream(http2Stream);
+          const schedule = this.#schedulerFor(http2Stream);
+          this.#arriving = {
+            http2Stream,
+            schedule,
+            decompress: this.#decompressor.takeOver(headers),
+          };
         },
       }),
     );
     if (missing.length > 0) {
-      this.#logger.warn('rpc-server-limited', 'This grpc-js lacks places to set bounds.', {
-        missing,
-      });
+      this.#logger.warn(
+        'rpc-limits-unavailable',
+        'Some connection and memory limits are disabled: this @grpc/grpc-js version is unsupported.',
+        {
+          missing,
+        },
+      );
     }
-    return bound;
+    return boundPort;
   }
 
   /** New connections use these certificates. Throws INVALID_CONFIG on a plaintext server. */
   reloadTls(tls: ServerTls): void {
     if (this.#credentials === undefined) {
-      throw new HighwaterError('INVALID_CONFIG', 'a plaintext server has no certificates');
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        'cannot reload TLS certificates on a plaintext server',
+      );
     }
     this.#credentials.reload(tls);
-    this.#logger.info('rpc-tls-reloaded', 'Connections use the renewed certificates from here on.');
+    this.#logger.info(
+      'rpc-tls-reloaded',
+      'Reloaded the TLS certificates; new connections will use them.',
+    );
   }
 
-  /** Destroys every connection and refuses others, until it is told false. */
-  setUnreachable(isRefusing: boolean): void {
-    this.#sessions.refuse(isRefusing);
+  /** Simulates a network outage: while set, all existing and new connections are reset. */
+  setUnreachable(isUnreachable: boolean): void {
+    this.#sessions.setUnreachable(isUnreachable);
   }
 
   stop(graceMs: number): Promise<void> {
@@ -197,20 +222,48 @@ export class GrpcServer implements RpcServer {
     return this.#stopping;
   }
 
-  /** What the server holds, for gauges and for tests of its bounds. */
+  /** Current resource usage, for metrics and tests. */
   usage() {
     return {
       connections: this.#sessions.openCount,
       calls: this.#acceptor.openCount,
-      heldBytes: this.#received.bytes,
-      unreadBytes: this.#answers.bytes,
+      heldBytes: this.#requestBudget.used,
+      unreadBytes: this.#responseBudget.used,
       windows: this.#sessions.windows(),
     };
   }
 
-  #tellOf(what: string, remote: string): void {
-    const message = 'Callers make this node hold too much; a call of who holds the most is ended.';
-    this.#logger.warn('rpc-caller-ended', message, { what, remote });
+  #limitConnections(server: Listener): void {
+    const open = limitConnections(server, {
+      maxConnections: this.#overrides.maxConnections ?? limits.maxRpcConnections,
+      maxConnectionsPerAddress:
+        this.#overrides.maxConnectionsPerAddress ?? limits.maxRpcConnectionsPerAddress,
+      name: 'rpc',
+      logger: this.#logger,
+    });
+    this.#connections.push(open);
+  }
+
+  /** The client never learns why its certificate was rejected, so the reason must be in the log. */
+  #logRejectedCertificates(server: TlsEvents): void {
+    const logger = new RateLimitedLogger(this.#logger, this.#options.clock, { windowMs: 10_000 });
+    server.on('tlsClientError', (_error, socket) => {
+      const detail = describeCertificateError(socket);
+      if (detail === undefined) return;
+      const fields = { detail, remote: formatRemoteAddress(socket) };
+      // Limited per reason, of which TLS has a few dozen.
+      logger.warn(
+        'rpc-certificate-rejected',
+        'Rejected the TLS certificate of a client.',
+        fields,
+        detail,
+      );
+    });
+  }
+
+  #logEviction(resource: string, remote: string): void {
+    const message = `Reached the limit on ${resource}; cancelling calls on the connection with the most.`;
+    this.#logger.warn('rpc-call-evicted', message, { resource, remote });
   }
 
   async #stop(graceMs: number): Promise<void> {
@@ -221,15 +274,14 @@ export class GrpcServer implements RpcServer {
     });
     await this.#acceptor.waitForIdle(graceMs);
     this.#acceptor.cancelAll();
-    // What is still open gets a moment to deliver its last status, then the connections are cut.
-    await this.#within(farewellMs, closed);
+    await this.#waitAtMost(finalStatusGraceMs, closed);
     this.#server.forceShutdown();
-    // That waits for the other side to close: a client that stands still would keep the process alive for good.
+    // Even forceShutdown waits for peers to close, so a frozen client would keep the process alive.
     for (const open of this.#connections) for (const connection of open) connection.destroy();
   }
 
-  /** Resolves with the work, or after `ms` without it. */
-  #within(ms: number, work: Promise<void>): Promise<void> {
+  /** Resolves when `work` does, or after `ms`. */
+  #waitAtMost(ms: number, work: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#options.clock.after(ms, resolve);
       void work.then(() => {
@@ -245,8 +297,8 @@ export class GrpcServer implements RpcServer {
       this.#server.bindAsync(
         address,
         this.#credentials ?? ServerCredentials.createInsecure(),
-        (error, bound) => {
-          if (error === null) resolve(bound);
+        (error, boundPort) => {
+          if (error === null) resolve(boundPort);
           else
             reject(
               new HighwaterError(
@@ -262,42 +314,35 @@ export class GrpcServer implements RpcServer {
 
   #serverOptions(): ServerOptions {
     return {
-      interceptors: [(method, call) => this.#intercept(method.path, call)],
+      interceptors: [takeOverCalls((path, call) => this.#createTransport(path, call))],
       'grpc.max_concurrent_streams':
-        this.#bounds.maxStreamsPerConnection ?? limits.maxRpcStreamsPerConnection,
+        this.#overrides.maxStreamsPerConnection ?? limits.maxRpcStreamsPerConnection,
       'grpc.max_receive_message_length': limits.maxRpcMessageBytes,
       'grpc.max_send_message_length': -1,
       'grpc.enable_channelz': 0,
-      'grpc.keepalive_time_ms': this.#bounds.keepaliveMs ?? limits.rpcKeepaliveMs,
-      'grpc.keepalive_timeout_ms': this.#bounds.keepaliveTimeoutMs ?? limits.rpcKeepaliveTimeoutMs,
+      'grpc.keepalive_time_ms': this.#overrides.keepaliveMs ?? limits.rpcKeepaliveMs,
+      'grpc.keepalive_timeout_ms':
+        this.#overrides.keepaliveTimeoutMs ?? limits.rpcKeepaliveTimeoutMs,
       'grpc.max_connection_idle_ms': limits.maxRpcConnectionIdleMs,
     };
   }
 
-  /** Called in the turn in which the stream arrived, so `#arriving` is the stream of this call. */
-  #intercept(path: string, call: ServerInterceptingCallInterface): ServerInterceptingCall {
-    const transport = new GrpcServerTransport(call, {
+  /** Runs synchronously after the `onStream` hook, so `#arriving` belongs to this call. */
+  #createTransport(path: string, call: ServerInterceptingCallInterface): GrpcServerTransport {
+    const stream = this.#arriving;
+    this.#arriving = undefined;
+    return new GrpcServerTransport(call, {
       path,
       accept: (incoming, transport) => this.#acceptor.accept(incoming, transport),
-      received: this.#received,
-      answers: this.#answers,
-      admit: this.#admit,
-      pace: this.#pace,
-      ...this.#arriving,
+      requestBudget: this.#requestBudget,
+      responseBudget: this.#responseBudget,
+      admission: this.#admission,
+      ...stream,
     });
-    this.#arriving = undefined;
-    // grpc-js only ever calls `start` on what an interceptor returns for a bidirectional method.
-    return transport as unknown as ServerInterceptingCall;
   }
 }
 
-/** How long the last statuses of a server that stops may take. */
-const farewellMs = 250;
-
-const identity = (bytes: Buffer): Buffer => bytes;
-const neverRun = () => {};
-
-/** The library counts addresses first; a user needs what the machine said. */
+/** Extracts the operating system's error from grpc-js's summary of a failed bind. */
 function bindReason({ message }: Error): string {
   return /listen E[A-Z]+[^\],]*/.exec(message)?.[0] ?? message;
 }

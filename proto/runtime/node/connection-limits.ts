@@ -1,16 +1,16 @@
 /**
- * How many connections a listener takes, in all and from each remote address, so that one machine cannot
- * have them all. They count from the first moment on: one that never says what it speaks takes a place as well.
+ * Limits a listener's connections in total and per remote address, so that one machine cannot take
+ * them all. A connection counts from the moment it is accepted, even if it never sends a byte.
  *
- * Beyond a bound they are closed at once, with one line in the log for each flood, not for each connection.
+ * Excess connections are closed immediately. Each flood is logged once.
  */
 import type { Logger } from '../logger.ts';
 
-/** What is used of a server, whatever it speaks. */
+/** The part of `net.Server` that is used here. */
 export interface Listener {
   maxConnections: number;
   on(event: 'connection', listener: (socket: Connection) => void): unknown;
-  /** One came while there were as many as are taken. */
+  /** Emitted when Node drops a connection because `maxConnections` is reached. */
   on(event: 'drop', listener: () => void): unknown;
 }
 
@@ -23,35 +23,35 @@ export interface Connection {
 export interface ConnectionLimits {
   readonly maxConnections: number;
   readonly maxConnectionsPerAddress: number;
-  /** What listens, as events of the log begin. */
+  /** The prefix of the log event name. */
   readonly name: 'rpc' | 'link' | 'http';
   readonly logger: Logger;
 }
 
-/** Bounds the connections that a server takes from now on. Returns those that are open, at any time. */
+/** Applies the limits to new connections. Returns a live set of the open ones. */
 export function limitConnections(
   server: Listener,
-  bounds: ConnectionLimits,
+  options: ConnectionLimits,
 ): ReadonlySet<Connection> {
   const {
     maxConnections: connectionsMax,
     maxConnectionsPerAddress: addressMax,
     name,
     logger,
-  } = bounds;
+  } = options;
   const event = `${name}-connection-refused`;
   const byAddress = new Map<string, number>();
   const open = new Set<Connection>();
-  /** Addresses whose flood is in the log. */
-  const told = new Set<string>();
-  let isFullTold = false;
-  const closed = (socket: Connection, address: string): void => {
+  /** An address is logged again only after it has dropped to half its limit. */
+  const loggedAddresses = new Set<string>();
+  let hasLoggedFull = false;
+  const onClose = (socket: Connection, address: string): void => {
     open.delete(socket);
     const count = (byAddress.get(address) ?? 1) - 1;
     if (count === 0) byAddress.delete(address);
     else byAddress.set(address, count);
-    if (count <= addressMax / 2) told.delete(address);
-    if (open.size <= connectionsMax / 2) isFullTold = false;
+    if (count <= addressMax / 2) loggedAddresses.delete(address);
+    if (open.size <= connectionsMax / 2) hasLoggedFull = false;
   };
   server.maxConnections = connectionsMax;
   server.on('connection', (socket) => {
@@ -59,20 +59,24 @@ export function limitConnections(
     const count = (byAddress.get(address) ?? 0) + 1;
     open.add(socket);
     byAddress.set(address, count);
-    socket.once('close', () => closed(socket, address));
+    socket.once('close', () => onClose(socket, address));
     if (count <= addressMax) return;
     socket.destroy();
-    if (told.has(address)) return;
-    told.add(address);
-    const message = 'An address has too many connections; more of them are closed at once.';
+    if (loggedAddresses.has(address)) return;
+    loggedAddresses.add(address);
+    const message = 'An address has reached its connection limit; closing its new connections.';
     logger.warn(event, message, { address, count });
   });
   server.on('drop', () => {
-    if (isFullTold) return;
-    isFullTold = true;
-    const message = 'There are too many connections; more of them are closed at once.';
-    const [most] = [...byAddress].sort(([, one], [, other]) => other - one);
-    logger.warn(event, message, { connections: open.size, address: most?.[0], count: most?.[1] });
+    if (hasLoggedFull) return;
+    hasLoggedFull = true;
+    const message = 'The listener has reached its connection limit; closing new connections.';
+    const [busiest] = [...byAddress].sort(([, a], [, b]) => b - a);
+    logger.warn(event, message, {
+      connections: open.size,
+      address: busiest?.[0],
+      count: busiest?.[1],
+    });
   });
   return open;
 }

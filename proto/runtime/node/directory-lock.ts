@@ -1,7 +1,8 @@
 /**
- * A lock of a directory that ends with the process, however it ends: flock on a file that this
- * process keeps open. Node has no flock; the `flock` tool takes the lock on the inherited open file
- * description, where it stays when the tool has ended. macOS takes it with an open flag instead.
+ * Locks a data directory with flock, which the kernel releases however the process exits.
+ *
+ * Node has no flock binding. On Linux, the `flock` command locks an inherited file description, and
+ * the lock lasts while this process keeps the file open. macOS offers a flag for `open` instead.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
@@ -13,7 +14,8 @@ const openExclusive = 0x20;
 
 /** Takes the lock, or returns undefined if another live process (or handle) holds it. */
 export function lockFile(path: string): DirectoryLock | undefined {
-  const descriptor = process.platform === 'linux' ? lockByTool(path) : lockByOpen(path);
+  const descriptor =
+    process.platform === 'linux' ? lockWithFlockCommand(path) : lockWithOpenFlag(path);
   if (descriptor === undefined) return undefined;
   let isReleased = false;
   return {
@@ -25,7 +27,7 @@ export function lockFile(path: string): DirectoryLock | undefined {
   };
 }
 
-function lockByTool(path: string): number | undefined {
+function lockWithFlockCommand(path: string): number | undefined {
   const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o644);
   const { status, error } = spawnSync('flock', ['-n', '3'], {
     stdio: ['ignore', 'ignore', 'ignore', descriptor],
@@ -35,16 +37,20 @@ function lockByTool(path: string): number | undefined {
   if (error === undefined && status === 1) return undefined;
   throw new HighwaterError(
     'STORAGE_ERROR',
-    `cannot lock ${path}: the tool "flock" of util-linux is needed and did not work`,
+    `cannot lock ${path}: the "flock" command failed or is missing; install util-linux`,
     { cause: error, outcome: 'not-written' },
   );
 }
 
-function lockByOpen(path: string): number | undefined {
+function lockWithOpenFlag(path: string): number | undefined {
   if (process.platform !== 'darwin') {
-    throw new HighwaterError('STORAGE_ERROR', `cannot lock ${path} on ${process.platform}`, {
-      outcome: 'not-written',
-    });
+    throw new HighwaterError(
+      'STORAGE_ERROR',
+      `cannot lock ${path}: platform ${process.platform} is not supported; use Linux or macOS`,
+      {
+        outcome: 'not-written',
+      },
+    );
   }
   const { O_RDWR, O_CREAT, O_NONBLOCK } = constants;
   try {

@@ -1,21 +1,22 @@
 /**
- * The addresses of host names. A lookup cannot be given up: it keeps one of the few threads that lookups may take
- * until the resolver is done, which without an answer is long after its dial has ended. If each dial began one,
- * those for one such name would pile up before all others, and a name that takes longer than a dial would never
- * be reached. So there is one lookup of a name at a time, and its answer serves the dials that come just after it.
+ * Resolves host names with at most one lookup in flight per name, and caches results briefly.
+ *
+ * A lookup cannot be cancelled. It occupies one of a few pool threads until the resolver gives up,
+ * long after the connection attempt has timed out. With one lookup per attempt, an unresponsive
+ * name would block all others, and a name that resolves slowly could never be reached.
  */
 import dns, { type LookupAddress } from 'node:dns';
 import type { Clock } from '../clock.ts';
 import type { Logger } from '../logger.ts';
 
-/** An answer is used for as long as it took, and this at most: a prompt resolver is asked at every dial. */
-const keptMsMax = 5_000;
-/** Longer than a dial waits. */
+/** A result is cached for as long as its lookup took, up to this limit. */
+const maxCacheMs = 5_000;
+/** Lookups this slow outlast a connection attempt, and are logged. */
 const slowMs = 2_000;
 
 interface Lookup {
   readonly addresses: Promise<LookupAddress[]>;
-  usedUntilMs: number;
+  expiresAtMs: number;
 }
 
 export class DnsResolver {
@@ -28,29 +29,35 @@ export class DnsResolver {
     this.#logger = logger;
   }
 
-  /** All addresses of a name, as the system has them. `hints` are those of `dns.lookup`, and the same each time. */
+  /**
+   * Returns all addresses of `host`. `hints` goes to `dns.lookup` and must not vary between calls.
+   */
   resolve(host: string, hints = 0): Promise<LookupAddress[]> {
     const nowMs = this.#clock.now();
-    for (const [name, { usedUntilMs }] of this.#lookups)
-      if (usedUntilMs <= nowMs) this.#lookups.delete(name);
-    return (this.#lookups.get(host) ?? this.#begin(host, hints)).addresses;
+    for (const [name, { expiresAtMs }] of this.#lookups)
+      if (expiresAtMs <= nowMs) this.#lookups.delete(name);
+    return (this.#lookups.get(host) ?? this.#startLookup(host, hints)).addresses;
   }
 
-  #begin(host: string, hints: number): Lookup {
+  #startLookup(host: string, hints: number): Lookup {
     const startMs = this.#clock.now();
     const addresses = dns.promises.lookup(host, { hints, all: true });
-    const lookup = { addresses, usedUntilMs: Number.POSITIVE_INFINITY };
-    const ended = (isFound: boolean): void => {
+    const lookup = { addresses, expiresAtMs: Number.POSITIVE_INFINITY };
+    const onSettled = (isFound: boolean): void => {
       const nowMs = this.#clock.now();
       const tookMs = nowMs - startMs;
-      lookup.usedUntilMs = nowMs + (isFound ? Math.min(tookMs, keptMsMax) : 0);
+      lookup.expiresAtMs = nowMs + (isFound ? Math.min(tookMs, maxCacheMs) : 0);
       if (tookMs < slowMs) return;
       const fields = { host, tookMs: Math.round(tookMs), isFound };
-      this.#logger.warn('name-lookup-slow', 'A host name took long to look up.', fields);
+      this.#logger.warn(
+        'name-lookup-slow',
+        'A DNS lookup was slow; connections to this host may time out.',
+        fields,
+      );
     };
     addresses.then(
-      () => ended(true),
-      () => ended(false),
+      () => onSettled(true),
+      () => onSettled(false),
     );
     this.#lookups.set(host, lookup);
     return lookup;

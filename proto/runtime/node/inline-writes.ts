@@ -1,64 +1,66 @@
 /**
- * Which writes the event loop makes itself. Handing one to the thread pool wakes two threads, and costs the
- * loop as much as copying a hundred KiB into the page cache. A busy file spreads that over all that gathered
- * during its last write; where hundreds of files take turns, every batch pays it.
+ * Decides which writes to make synchronously on the event loop.
  *
- * Such a write waits for no disk as a rule, but it may: where the kernel holds back writers, or the journal of
- * the file system is full. Then the whole node waits, and so all writes go to the pool again for long.
+ * Dispatching a write to the thread pool wakes two threads, and costs the event loop as much as
+ * copying 100 KiB into the page cache. A single busy file amortizes that over all batches that
+ * arrived during its previous write. With hundreds of active files, every batch pays it.
  *
- * Invariant: of the time in which a disk is slow the loop loses about one part in `restFactor`, however long
- * a single write takes. Flushes are never made here (rule B5.9).
+ * A buffered write rarely blocks, but it can when the kernel throttles writers or the file system's
+ * journal is full. That stalls the whole node, so slow writes suspend inlining for a long time.
+ *
+ * Invariant: a slow disk blocks the event loop for about 1/`cooldownFactor` of the time, however
+ * long each write takes. Flushes are never inlined (rule B5.9).
  */
 import { totalLength } from '../../model/buffer-retention.ts';
 import type { Clock } from '../clock.ts';
 
-/** A file is one of many if so many writes were made since its last one. */
-const crowd = 32;
-/** On average; a write in which the process was put aside for another takes some more. */
+/** Many files are active if more than this many writes lie between two writes to the same file. */
+const minWriteDistance = 32;
+/** The allowed average duration. A single write can take longer if the process is preempted. */
 const msPerWrite = 1;
-/** What writes may take beyond that, together or one alone. */
-const excessMsMax = 50;
-const restFactor = 200;
+/** Accumulated time above that average at which the cooldown starts. */
+const maxExcessMs = 50;
+const cooldownFactor = 200;
 
 /** One per file system. */
 export class InlineWrites {
   readonly #clock: Pick<Clock, 'now'>;
-  /** Beyond it the copy is better made on another processor. */
-  readonly #bytesMax: number;
+  /** Larger writes are better copied on another core. */
+  readonly #maxBytes: number;
   #count = 0;
   #excessMs = 0;
-  #restsUntilMs = Number.NEGATIVE_INFINITY;
+  #cooldownUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, 'now'>, bytesMax: number) {
+  constructor(clock: Pick<Clock, 'now'>, maxBytes: number) {
     this.#clock = clock;
-    this.#bytesMax = bytesMax;
+    this.#maxBytes = maxBytes;
   }
 
-  /** Numbers the writes to all files. */
+  /** Returns the next write sequence number, counted across all files. */
   next(): number {
     return ++this.#count;
   }
 
-  /** `since`: how many writes ago that file had its last one. */
-  allows(buffers: readonly Uint8Array[], since: number): boolean {
-    if (since <= crowd || this.#clock.now() < this.#restsUntilMs) return false;
-    return totalLength(buffers) <= this.#bytesMax;
+  /** `distance` is the difference in sequence numbers from the file's previous write. */
+  allows(buffers: readonly Uint8Array[], distance: number): boolean {
+    if (distance <= minWriteDistance || this.#clock.now() < this.#cooldownUntilMs) return false;
+    return totalLength(buffers) <= this.#maxBytes;
   }
 
-  /** Makes a write that was allowed. One that fails may have taken long too. */
+  /** Runs an allowed write and records its duration, even if it fails. */
   timed(write: () => number): number {
-    const beganMs = this.#clock.now();
+    const startMs = this.#clock.now();
     try {
       return write();
     } finally {
-      this.#took(this.#clock.now() - beganMs);
+      this.#recordDuration(this.#clock.now() - startMs);
     }
   }
 
-  #took(ms: number): void {
+  #recordDuration(ms: number): void {
     this.#excessMs = Math.max(0, this.#excessMs + ms - msPerWrite);
-    if (this.#excessMs <= excessMsMax) return;
-    this.#restsUntilMs = this.#clock.now() + this.#excessMs * restFactor;
+    if (this.#excessMs <= maxExcessMs) return;
+    this.#cooldownUntilMs = this.#clock.now() + this.#excessMs * cooldownFactor;
     this.#excessMs = 0;
   }
 }

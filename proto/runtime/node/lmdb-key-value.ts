@@ -1,18 +1,30 @@
 /**
- * Key-value stores in LMDB: one environment per store, one named database per table.
+ * A KeyValueStore on LMDB, with one environment per store and one named database per table.
  *
- * Commits that wait while a flush is under way go together into the next one: a group commit with a
- * single transaction in flight, so that their order is the order of the calls. Overlapping syncs are
- * off: with them a put that was rejected is visible, and the promise of its flush never settles
- * (seen after EIO). After an error or a flush that hangs the store takes nothing more (rule B5.2).
+ * Commits that arrive during a flush are grouped into the next one. Only one transaction is in
+ * flight, which preserves call order. After a failed or hung flush, the store rejects all further
+ * use (rule B5.2).
  *
- * What a killed process left of a `synced` store needs no flush when it is opened. Without overlapping syncs a
- * commit flushes its pages first, and only then becomes visible, by one write with O_DSYNC. A kill does not part
- * that write from its flush on a local disk, and the lock of the directory is held until it has returned.
+ * LMDB's `overlappingSync` is off. With it, a put that failed with EIO stayed visible and its flush
+ * promise never settled.
+ *
+ * A `synced` store needs no flush when it is reopened after a process kill. A commit flushes its
+ * pages and then becomes visible through one O_DSYNC write. On a local disk, a kill cannot separate
+ * that write from its flush, and the directory lock is held until the write returns.
  */
-import { rmSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fdatasyncSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Database, RootDatabase } from 'lmdb';
+import { type Database, open, type RootDatabase } from 'lmdb';
 import { HighwaterError } from '../../model/errors.ts';
 import { invariant } from '../../model/invariant.ts';
 import type { Clock } from '../clock.ts';
@@ -20,15 +32,16 @@ import {
   checkKey,
   type KeyRange,
   type KeyValueChange,
+  type KeyValueDurability,
   type KeyValueEntry,
   type KeyValueOpener,
   type KeyValueStore,
 } from '../key-value.ts';
-import { dataFile, openEnvironment, syncPath } from './lmdb-environment.ts';
+import { checkDataFile } from './lmdb-validation.ts';
 
-export interface LmdbOptions {
+interface LmdbOptions {
   readonly clock: Clock;
-  /** A flush that takes longer has failed, as on a disk that hangs (rule B5.9). */
+  /** A flush that takes longer counts as failed, since the disk may have hung (rule B5.9). */
   readonly flushTimeoutMs?: number;
 }
 
@@ -40,7 +53,7 @@ interface Commit {
   readonly reject: (error: HighwaterError) => void;
 }
 
-const flushMsMaxDefault = 10_000;
+const defaultFlushTimeoutMs = 10_000;
 
 export function lmdbKeyValueOpener(options: LmdbOptions): KeyValueOpener {
   return {
@@ -49,7 +62,7 @@ export function lmdbKeyValueOpener(options: LmdbOptions): KeyValueOpener {
       try {
         const environment = await openEnvironment(directory, durability, tables.length);
         const opened = new Map(tables.map((name) => [name, openTable(environment, name)]));
-        // The names of new files must be as durable as what is committed to them.
+        // Make the directory entries of new files durable too.
         syncPath(directory);
         syncPath(dirname(directory));
         return new LmdbKeyValueStore(directory, environment, opened, options);
@@ -71,12 +84,12 @@ class LmdbKeyValueStore implements KeyValueStore {
   readonly #environment: RootDatabase;
   readonly #tables: ReadonlyMap<string, Table>;
   readonly #options: LmdbOptions;
-  /** Called and not yet handed to LMDB, oldest first. */
-  #waiting: Commit[] = [];
-  /** Settles when nothing waits and nothing is in flight. Undefined when so. */
+  /** Commits not yet passed to LMDB, oldest first. */
+  #pending: Commit[] = [];
+  /** The running flush loop, or undefined while idle. */
   #flushing: Promise<void> | undefined;
   #state: 'open' | 'closed' = 'open';
-  /** For good: no later flush is tried. */
+  /** A failure is permanent: no later flush is attempted. */
   #hasFailed = false;
 
   constructor(
@@ -105,12 +118,12 @@ class LmdbKeyValueStore implements KeyValueStore {
   #read(table: string, range: KeyRange): KeyValueEntry[] {
     const { from, to, limit } = range;
     const isReverse = range.reverse === true;
-    // LMDB starts at the upper end when it goes backwards; the range stays half open.
+    // A reverse scan in LMDB starts at the upper end. Keep the range [from, to).
     const bounds = isReverse
       ? { start: to, exclusiveStart: true, end: from, inclusiveEnd: true }
       : { start: from, end: to };
     const found = this.#table(table).getRange({
-      ...defined({ ...bounds, limit }),
+      ...omitUndefined({ ...bounds, limit }),
       reverse: isReverse,
     });
     return [...found].map(({ key, value }) => ({
@@ -126,7 +139,7 @@ class LmdbKeyValueStore implements KeyValueStore {
         checkKey(key);
         this.#table(table);
       }
-      this.#waiting.push({ changes, resolve, reject });
+      this.#pending.push({ changes, resolve, reject });
       this.#flushing ??= this.#flushAll();
     });
   }
@@ -135,16 +148,16 @@ class LmdbKeyValueStore implements KeyValueStore {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
     await this.#flushing;
-    if (this.#hasFailed) return; // Closing would wait for the hanging flush; the process ends anyway.
+    if (this.#hasFailed) return; // Closing could wait on a hung flush, and the process is exiting.
     await this.#environment.close();
     syncPath(join(this.#directory, dataFile));
   }
 
   async #flushAll(): Promise<void> {
-    await Promise.resolve(); // What else this turn commits goes into the same flush.
-    while (this.#waiting.length > 0) {
-      const group = this.#waiting;
-      this.#waiting = [];
+    await Promise.resolve(); // Let other commits from this tick join the first flush.
+    while (this.#pending.length > 0) {
+      const group = this.#pending;
+      this.#pending = [];
       const failure = this.#hasFailed ? this.#failure() : await this.#flush(group);
       if (failure !== undefined) this.#hasFailed = true;
       for (const { resolve, reject } of group) {
@@ -155,21 +168,22 @@ class LmdbKeyValueStore implements KeyValueStore {
     this.#flushing = undefined;
   }
 
-  /** One transaction; returns why it failed, if it did. */
+  /** Writes the group in one transaction. Returns the error if it fails. */
   async #flush(group: readonly Commit[]): Promise<HighwaterError | undefined> {
-    const flushMsMax = this.#options.flushTimeoutMs ?? flushMsMaxDefault;
+    const timeoutMs = this.#options.flushTimeoutMs ?? defaultFlushTimeoutMs;
     const flushed = this.#environment
       .batch(() => {
         this.#write(group.flatMap(({ changes }) => changes));
       })
       .then(() => undefined)
-      .catch(async (error: unknown) => this.#failure(await causeOf(error)));
+      .catch(async (error: unknown) => this.#failure(await unwrapCommitError(error)));
     return new Promise((resolve) => {
       const { clock } = this.#options;
-      // In two halves: a process that stood still uses up one at most, and hears the disk during the other.
-      let timer = clock.after(flushMsMax / 2, () => {
-        timer = clock.after(flushMsMax / 2, () =>
-          resolve(this.#failure(new Error(`no flush within ${flushMsMax} ms`))),
+      // Split the timeout in two. A process pause can use up only one half, which leaves the other
+      // for the flush completion to be delivered.
+      let timer = clock.after(timeoutMs / 2, () => {
+        timer = clock.after(timeoutMs / 2, () =>
+          resolve(this.#failure(new Error(`flush timed out after ${timeoutMs} ms`))),
         );
       });
       void flushed.then((failure) => {
@@ -179,7 +193,10 @@ class LmdbKeyValueStore implements KeyValueStore {
     });
   }
 
-  /** Inside a batch. Reads see what earlier flushes left and nothing of this batch. */
+  /**
+   * Runs inside a batch. Reads do not see the batch's own puts, so they are tracked here for range
+   * deletes.
+   */
   #write(changes: readonly KeyValueChange[]): void {
     const written = new Map<string, Uint8Array[]>();
     for (const change of changes) {
@@ -214,12 +231,15 @@ class LmdbKeyValueStore implements KeyValueStore {
   #checkOpen(): void {
     if (this.#hasFailed) throw this.#failure();
     if (this.#state === 'closed') {
-      throw new HighwaterError('CLOSED', `${this.#directory} is closed`);
+      throw new HighwaterError('CLOSED', `key-value store ${this.#directory} is closed`);
     }
   }
 
   #failure(cause?: unknown): HighwaterError {
-    const reason = cause === undefined ? 'it failed before' : HighwaterError.from(cause).message;
+    const reason =
+      cause === undefined
+        ? 'the store is unusable after an earlier failure'
+        : HighwaterError.from(cause).message;
     return new HighwaterError('STORAGE_ERROR', `commit ${this.#directory}: ${reason}`, { cause });
   }
 }
@@ -232,8 +252,8 @@ function openTable(environment: RootDatabase, name: string): Table {
   });
 }
 
-/** LMDB rejects with a promise inside that rejects with the reason, and that must be caught too. */
-async function causeOf(error: unknown): Promise<unknown> {
+/** Unwraps LMDB's `commitError`, a nested promise that rejects with the real cause. */
+async function unwrapCommitError(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<unknown> };
   if (!(commitError instanceof Promise)) return error;
   return commitError.then(
@@ -242,10 +262,71 @@ async function causeOf(error: unknown): Promise<unknown> {
   );
 }
 
-/** Without the properties that are undefined. */
-function defined<Shape extends object>(
+function omitUndefined<Shape extends object>(
   shape: Shape,
 ): { [Key in keyof Shape]: NonNullable<Shape[Key]> } {
   const kept = Object.entries(shape).filter(([, value]) => value !== undefined);
   return Object.fromEntries(kept) as { [Key in keyof Shape]: NonNullable<Shape[Key]> };
+}
+
+export const dataFile = 'data.mdb';
+
+/** The part of a new lock file that LMDB writes to. */
+const lockHeaderBytes = 4096;
+
+/**
+ * Opens or creates a store. An `unsynced` store is created in place, since a corrupt one is wiped.
+ */
+async function openEnvironment(
+  directory: string,
+  durability: KeyValueDurability,
+  tableCount: number,
+): Promise<RootDatabase> {
+  const path = join(directory, dataFile);
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  // Preallocate the lock file. LMDB maps it, and on a full disk a write to an unallocated page
+  // would kill the process with a signal.
+  if (!existsSync(path)) writeFileSync(`${path}-lock`, Buffer.alloc(lockHeaderBytes));
+  if (!existsSync(path) && durability === 'synced') await createAtomically(directory);
+  checkDataFile(path);
+  return openFile(path, durability, tableCount);
+}
+
+/**
+ * Creates the data file under a temporary name and renames it once it is durable. LMDB writes the
+ * header without flushing, so a full disk or power loss could leave a partial header that is
+ * indistinguishable from corruption.
+ */
+async function createAtomically(directory: string): Promise<void> {
+  const path = join(directory, dataFile);
+  const temporary = join(directory, `new-${dataFile}`);
+  rmSync(temporary, { force: true });
+  renameSync(`${path}-lock`, `${temporary}-lock`);
+  await openFile(temporary, 'synced', 0).close();
+  syncPath(temporary);
+  renameSync(`${temporary}-lock`, `${path}-lock`);
+  renameSync(temporary, path);
+}
+
+function openFile(path: string, durability: KeyValueDurability, tableCount: number): RootDatabase {
+  return open({
+    path,
+    maxDbs: tableCount + 1,
+    overlappingSync: false,
+    // Each flush is one explicit batch. On failure, LMDB's automatic batching would reject an
+    // internal promise that cannot be caught.
+    eventTurnBatching: false,
+    noSync: durability === 'unsynced',
+  });
+}
+
+/** Flushes a data file, or a directory. */
+function syncPath(path: string): void {
+  const descriptor = openSync(path, 'r');
+  try {
+    if (path.endsWith(dataFile)) fdatasyncSync(descriptor);
+    else fsyncSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
 }

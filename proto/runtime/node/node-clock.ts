@@ -1,8 +1,8 @@
-/** Time of the real machine. */
+/** The system clock. */
 import type { Clock, Timer } from '../clock.ts';
 
-/** Longest delay that a Node timer keeps; a longer one would fire at once. */
-const timerMsMax = 2 ** 31 - 1;
+/** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
+const maxTimerMs = 2 ** 31 - 1;
 
 export const nodeClock: Clock = {
   now: () => performance.now(),
@@ -13,21 +13,21 @@ export const nodeClock: Clock = {
   },
 };
 
-/** From here on a millisecond more is nothing, and spares the second call after one that came early. */
+/** Delays of at least this length get 1 ms extra, to avoid re-arming a timer that fired early. */
 const coarseMs = 20;
 
-function startTimer(due: number, callback: () => void): Timer {
+function startTimer(dueMs: number, callback: () => void): Timer {
   let timer: NodeJS.Timeout;
-  const arm = (left: number): void => {
-    const ms = Math.ceil(left) + (left >= coarseMs ? 1 : 0);
-    timer = setTimeout(wait, Math.min(timerMsMax, Math.max(0, ms)));
+  const arm = (remainingMs: number): void => {
+    const ms = Math.ceil(remainingMs) + (remainingMs >= coarseMs ? 1 : 0);
+    timer = setTimeout(onTimeout, Math.min(maxTimerMs, Math.max(0, ms)));
   };
-  const wait = (): void => {
-    const left = due - performance.now();
-    // Node rounds delays down to whole milliseconds and may call a little early: never pass that on.
-    if (left <= 0) callback();
-    else arm(left);
+  const onTimeout = (): void => {
+    const remainingMs = dueMs - performance.now();
+    // Node rounds delays down to whole milliseconds and can fire early, which Clock forbids.
+    if (remainingMs <= 0) callback();
+    else arm(remainingMs);
   };
-  arm(due - performance.now());
+  arm(dueMs - performance.now());
   return { cancel: () => clearTimeout(timer) };
 }

@@ -1,7 +1,8 @@
 /**
- * Files of the real machine. What is done for each batch or each log uses descriptors and callbacks, the
- * cheapest way there is; the rest is rare and uses `node:fs/promises`.
+ * The FileSystem port on `node:fs`. Per-batch and per-log operations use raw descriptors and
+ * callbacks, which are cheapest. Rare operations use `node:fs/promises`.
  */
+
 import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -16,14 +17,12 @@ import {
 } from '../file-system.ts';
 import { lockFile } from './directory-lock.ts';
 import { InlineWrites } from './inline-writes.ts';
-import { makeDirectories } from './make-directories.ts';
 import { nodeClock } from './node-clock.ts';
-import { NodeFileHandle } from './node-file-handle.ts';
 
-export interface NodeFileSystemOptions {
+interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
   readonly threadPoolSize?: number | undefined;
-  /** Largest write that the event loop may make itself (`inline-writes.ts`); by default it makes none. */
+  /** The largest write that may run on the event loop (see inline-writes.ts). Defaults to 0. */
   readonly maxInlineBytes?: number;
 }
 
@@ -34,36 +33,36 @@ const readdir = promisify(fs.readdir);
 const stat = promisify(fs.stat);
 
 /** libuv's default. */
-const threadPoolSizeDefault = 4;
+const defaultThreadPoolSize = 4;
 
 /**
- * The file system of this machine. One for each process, since it bounds its fsyncs: each holds a thread of the
- * pool for as long as the disk takes, so half of them stay free for reads, writes and DNS (rule B5.9).
+ * Create only one per process, because it limits concurrent fsyncs to half the thread pool. Each
+ * fsync blocks a thread, and the rest must stay free for reads, writes and DNS (rule B5.9).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  const { threadPoolSize = threadPoolSizeDefault, maxInlineBytes: inlineBytesMax = 0 } = options;
-  const gate = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
-  return new NodeFileSystem(gate, new InlineWrites(nodeClock, inlineBytesMax));
+  const { threadPoolSize = defaultThreadPoolSize, maxInlineBytes: maxInlineBytes = 0 } = options;
+  const syncPermits = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
+  return new NodeFileSystem(syncPermits, new InlineWrites(nodeClock, maxInlineBytes));
 }
 
 class NodeFileSystem implements FileSystem {
-  readonly #gate: Semaphore;
+  readonly #syncPermits: Semaphore;
   readonly #inline: InlineWrites;
 
-  constructor(gate: Semaphore, inline: InlineWrites) {
-    this.#gate = gate;
+  constructor(syncPermits: Semaphore, inline: InlineWrites) {
+    this.#syncPermits = syncPermits;
     this.#inline = inline;
   }
 
   async open(path: string, mode: 'read' | 'write' | 'create'): Promise<FileHandle> {
     const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
     const flags = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }[mode];
-    const descriptor = await attempt('open', path, () => open(path, flags, 0o644));
-    return new NodeFileHandle(descriptor, path, this.#gate, this.#inline);
+    const descriptor = await withErrorContext('open', path, () => open(path, flags, 0o644));
+    return new NodeFileHandle(descriptor, path, this.#syncPermits, this.#inline);
   }
 
   list(directory: string): Promise<string[]> {
-    return attempt('list', directory, async () => (await readdir(directory)).sort());
+    return withErrorContext('list', directory, async () => (await readdir(directory)).sort());
   }
 
   async stat(path: string): Promise<FileStat | undefined> {
@@ -74,7 +73,7 @@ class NodeFileSystem implements FileSystem {
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
-      throw fileSystemError(error, 'stat', path);
+      throw toFileSystemError(error, 'stat', path);
     }
   }
 
@@ -83,14 +82,14 @@ class NodeFileSystem implements FileSystem {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return attempt('rename', from, () => files.rename(from, to));
+    return withErrorContext('rename', from, () => files.rename(from, to));
   }
 
   async remove(path: string): Promise<void> {
     try {
       await files.unlink(path);
     } catch (error) {
-      const failure = fileSystemError(error, 'remove', path);
+      const failure = toFileSystemError(error, 'remove', path);
       // macOS says EPERM for a directory where Linux says EISDIR.
       if (failure.errno === 'EPERM' && (await this.stat(path))?.isDirectory === true) {
         throw new FileSystemError('EISDIR', 'remove', path, error);
@@ -100,14 +99,14 @@ class NodeFileSystem implements FileSystem {
   }
 
   removeTree(path: string): Promise<void> {
-    // Somebody who does not know yet that it goes may make a file in it: then it is looked through again.
+    // Retry, because a concurrent writer may create a file in the tree while it is being removed.
     const options = { recursive: true, force: true, maxRetries: 5, retryDelay: 10 };
-    return attempt('remove', path, () => files.rm(path, options));
+    return withErrorContext('remove', path, () => files.rm(path, options));
   }
 
   syncDirectory(path: string): Promise<void> {
-    return this.#gate.run(() =>
-      attempt('sync-directory', path, async () => {
+    return this.#syncPermits.run(() =>
+      withErrorContext('sync-directory', path, async () => {
         const directory = await open(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
         try {
           await fsync(directory);
@@ -119,13 +118,13 @@ class NodeFileSystem implements FileSystem {
   }
 
   freeBytes(path: string): Promise<number> {
-    return attempt('free-bytes', path, async () => {
+    return withErrorContext('free-bytes', path, async () => {
       const disk = await files.statfs(path);
       return disk.bavail * disk.bsize;
     });
   }
 
-  /** A start-up operation: it blocks for the few milliseconds that the lock takes. */
+  /** Blocks the event loop for a few milliseconds, so use it only at start-up. */
   async lock(path: string): Promise<DirectoryLock | undefined> {
     const directory = await this.stat(dirname(path));
     if (directory === undefined) throw new FileSystemError('ENOENT', 'lock', path);
@@ -133,13 +132,12 @@ class NodeFileSystem implements FileSystem {
   }
 }
 
-/** What Node threw, with its errno. */
-export function fileSystemError(error: unknown, operation: string, path: string): FileSystemError {
+function toFileSystemError(error: unknown, operation: string, path: string): FileSystemError {
   const { code } = error as NodeJS.ErrnoException;
   return new FileSystemError(code ?? 'EIO', operation, path, error);
 }
 
-async function attempt<Value>(
+async function withErrorContext<Value>(
   operation: string,
   path: string,
   run: () => Promise<Value>,
@@ -147,6 +145,174 @@ async function attempt<Value>(
   try {
     return await run();
   } catch (error) {
-    throw fileSystemError(error, operation, path);
+    throw toFileSystemError(error, operation, path);
   }
+}
+
+type Callback<Value> = (error: NodeJS.ErrnoException | null, value: Value) => void;
+
+/** Most operations cost one promise and one thread-pool call. */
+class NodeFileHandle implements FileHandle {
+  /** Cleared on close, because the OS may reuse the number for another file. */
+  #descriptor: number | undefined;
+  readonly #path: string;
+  readonly #syncPermits: Semaphore;
+  readonly #inline: InlineWrites;
+  /** The sequence number of this file's last inline write attempt. */
+  #lastWrite: number | undefined;
+
+  constructor(descriptor: number, path: string, syncPermits: Semaphore, inline: InlineWrites) {
+    this.#descriptor = descriptor;
+    this.#path = path;
+    this.#syncPermits = syncPermits;
+    this.#inline = inline;
+  }
+
+  read(target: Uint8Array, position: number): Promise<number> {
+    return this.#call<number>('read', (descriptor, done) => {
+      fs.read(descriptor, target, 0, target.length, position, done);
+    });
+  }
+
+  write(buffers: readonly Uint8Array[], position: number): Promise<number> {
+    const gathered = coalesceForWritev(buffers);
+    return this.#call<number>('write', (descriptor, done) => {
+      const [first] = gathered;
+      if (first === undefined) done(null, 0);
+      else if (gathered.length > 1) fs.writev(descriptor, gathered, position, done);
+      else fs.write(descriptor, first, 0, first.length, position, done);
+    });
+  }
+
+  tryWriteInline(buffers: readonly Uint8Array[], position: number): number {
+    const descriptor = this.#descriptor;
+    const sequence = this.#inline.next();
+    const distance = sequence - (this.#lastWrite ?? sequence);
+    this.#lastWrite = sequence;
+    if (descriptor === undefined || !this.#inline.allows(buffers, distance)) return 0;
+    try {
+      return this.#inline.timed(() =>
+        fs.writevSync(descriptor, coalesceForWritev(buffers), position),
+      );
+    } catch {
+      return 0;
+    }
+  }
+
+  sync(): Promise<void> {
+    return this.#syncPermits.run(() =>
+      this.#call<void>('sync', (descriptor, done) => {
+        fs.fdatasync(descriptor, (error) => done(error));
+      }),
+    );
+  }
+
+  truncate(bytes: number): Promise<void> {
+    return this.#call<void>('truncate', (descriptor, done) => {
+      fs.ftruncate(descriptor, bytes, (error) => done(error));
+    });
+  }
+
+  async size(): Promise<number> {
+    const stat = await this.#call<fs.Stats>('size', (descriptor, done) => {
+      fs.fstat(descriptor, done);
+    });
+    return stat.size;
+  }
+
+  async close(): Promise<void> {
+    const descriptor = this.#descriptor;
+    if (descriptor === undefined) return;
+    await this.#call<void>('close', (openDescriptor, done) => {
+      this.#descriptor = undefined;
+      fs.close(openDescriptor, (error) => done(error ?? null));
+    });
+  }
+
+  #call<Value>(
+    operation: string,
+    call: (descriptor: number, done: Callback<Value>) => void,
+  ): Promise<Value> {
+    return new Promise<Value>((resolve, reject) => {
+      if (this.#descriptor === undefined) {
+        reject(new FileSystemError('EBADF', operation, this.#path));
+        return;
+      }
+      call(this.#descriptor, (error, value) => {
+        if (error === null) resolve(value);
+        else reject(new FileSystemError(error.code ?? 'EIO', operation, this.#path, error));
+      });
+    });
+  }
+}
+
+/** The kernel's limit on buffers per `writev` (IOV_MAX). */
+const maxVectors = 1024;
+/** Below this size, copying a buffer is cheaper than passing it as a separate vector. */
+const tinyBytes = 4 * 1024;
+const maxJoinedBytes = 64 * 1024;
+
+const isLarge = (buffer: Uint8Array): boolean => buffer.length >= tinyBytes;
+
+/**
+ * Prepares buffers for one `writev` by joining adjacent tiny ones. Buffers beyond the vector limit
+ * are left out, which results in a short write.
+ */
+export function coalesceForWritev(buffers: readonly Uint8Array[]): readonly Uint8Array[] {
+  if (buffers.length <= maxVectors && buffers.every(isLarge)) return buffers;
+  const gathered: Uint8Array[] = [];
+  let tiny: Uint8Array[] = [];
+  let tinyTotal = 0;
+  const join = () => {
+    const [first] = tiny;
+    if (first !== undefined) gathered.push(tiny.length === 1 ? first : Buffer.concat(tiny));
+    tiny = [];
+    tinyTotal = 0;
+  };
+  for (const buffer of buffers) {
+    // One joined run may still be open, so stop one below the limit.
+    if (gathered.length >= maxVectors - 1) break;
+    if (isLarge(buffer) || tinyTotal + buffer.length > maxJoinedBytes) join();
+    if (isLarge(buffer)) gathered.push(buffer);
+    else if (buffer.length > 0) {
+      tiny.push(buffer);
+      tinyTotal += buffer.length;
+    }
+  }
+  join();
+  return gathered;
+}
+
+/**
+ * Creates a directory and its parents. They are accessible only to the owner, since reading the
+ * files would bypass authentication.
+ *
+ * Node's recursive `mkdir` is avoided because it loops forever below a dangling symlink, such as a
+ * link to an unmounted disk.
+ */
+export async function makeDirectories(path: string): Promise<void> {
+  if ((await makeOneDirectory(path)) === 'made') return;
+  await makeDirectories(dirname(path));
+  if ((await makeOneDirectory(path)) !== 'made')
+    throw new FileSystemError('ENOENT', 'make-directory', path);
+}
+
+async function makeOneDirectory(path: string): Promise<'made' | 'lacks-parent'> {
+  try {
+    await files.mkdir(path, 0o700);
+  } catch (error) {
+    const { code = 'EIO' } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' && dirname(path) !== path) return 'lacks-parent';
+    if (code !== 'EEXIST') throw new FileSystemError(code, 'make-directory', path, error);
+    await expectDirectory(path);
+  }
+  return 'made';
+}
+
+async function expectDirectory(path: string): Promise<void> {
+  const found = await files.stat(path).catch((error: unknown) => {
+    const { code = 'EIO' } = error as NodeJS.ErrnoException;
+    throw new FileSystemError(code, 'follow-link', path, error);
+  });
+  if (!found.isDirectory()) throw new FileSystemError('EEXIST', 'make-directory', path);
 }

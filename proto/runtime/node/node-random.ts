@@ -1,9 +1,9 @@
-/** Randomness of the operating system. */
+/** The Random port on the operating system's cryptographic generator. */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { invariant } from '../../model/invariant.ts';
 import type { Random } from '../random.ts';
 
-/** Values drawn from the system at a time. */
+/** The number of 32-bit words fetched at a time. */
 const poolWords = 256;
 
 class NodeRandom implements Random {
@@ -13,9 +13,9 @@ class NodeRandom implements Random {
   below(bound: number): number {
     invariant(
       Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32,
-      'a random bound is a whole number from 1 to 2^32',
+      'a random bound is an integer from 1 to 2^32',
     );
-    // Values above the greatest multiple of the bound are drawn again: no value is favoured.
+    // Redraw values beyond the largest multiple of the bound, to avoid modulo bias.
     const limit = 2 ** 32 - (2 ** 32 % bound);
     for (;;) {
       const drawn = this.#word();

@@ -1,16 +1,34 @@
-/** What every listener with TLS holds to, and how it names who has shown a certificate. */
-import { constants } from 'node:crypto';
+/** TLS settings and certificate helpers shared by all listeners and clients. */
+import { constants, X509Certificate } from 'node:crypto';
 
-/** What is used of the certificate of a peer; it is empty where none was shown. */
+/** TLS settings of a server, as PEM data. */
+export interface ServerTls {
+  /** Certificate chain, leaf first. */
+  readonly certificate: Buffer;
+  readonly key: Buffer;
+  /** Enables mutual TLS: every client must present a certificate signed by one of these CAs. */
+  readonly clientAuthority?: Buffer;
+}
+
+/** TLS settings that can change at run time, shared by all servers of a node. */
+export interface ReloadableTls {
+  readonly current: ServerTls;
+  /** Calls `listener` with the new settings after each reload. */
+  onReload(listener: (tls: ServerTls) => void): void;
+}
+
+/** The part of a peer certificate that is used here. Empty if the peer presented none. */
 export interface PresentedCertificate {
   readonly subject?: object;
 }
 
 /**
- * TLS 1.2 can be negotiated again, with another certificate: Node gives its verdict on the first one alone, and then
- * tells of the second. A session that is resumed shows no certificate at all, and has the verdict of hours ago, when
- * that had not expired yet; Node keeps no sessions, so without tickets there is none. A renewed context has to be
- * told these again.
+ * Options for every TLS server. They must be passed again when the secure context is reloaded.
+ *
+ * - Renegotiation is off. A TLS 1.2 client could switch certificates, and Node would verify only
+ *   the first but report the second.
+ * - Session tickets are off, which disables resumption because Node has no session cache. A resumed
+ *   session reuses an old verification result, even if the certificate has since expired.
  */
 export const tlsServerOptions = {
   minVersion: 'TLSv1.2',
@@ -18,41 +36,41 @@ export const tlsServerOptions = {
 } as const;
 
 /**
- * `CN=alice,O=example`: the subject of a certificate that was verified in the handshake. A comma within a value is
- * escaped, or whoever may choose one part of a subject could pass for any other.
+ * Formats the subject of a verified certificate, e.g. `CN=alice,O=example`. Commas in values are
+ * escaped; otherwise, control of one attribute would be enough to impersonate any subject.
  */
 export function formatSubject(certificate: PresentedCertificate | undefined): string | undefined {
   const subject = certificate?.subject;
   if (subject === undefined) return undefined;
   return Object.entries(subject)
-    .flatMap(([key, value]) => [value].flat().map((one) => `${key}=${escaped(String(one))}`))
+    .flatMap(([key, value]) => [value].flat().map((item) => `${key}=${escapeValue(String(item))}`))
     .join(',');
 }
 
-function escaped(value: string): string {
+function escapeValue(value: string): string {
   return value.replaceAll(/[\\,]/g, '\\$&');
 }
 
 /**
- * Why the certificate of who connected was refused; undefined if a handshake failed for something else. The
- * error that Node tells of then is only that the socket hung up.
+ * Explains why a client certificate was rejected, which Node reports only as "socket hang up".
+ * Returns undefined if the handshake failed for another reason.
  */
 export function describeCertificateError(socket: {
   readonly authorizationError?: unknown;
 }): string | undefined {
   const code = socket.authorizationError;
-  return typeof code === 'string' ? `its certificate was refused: ${code}` : undefined;
+  return typeof code === 'string' ? `the peer's certificate was rejected: ${code}` : undefined;
 }
 
-/** What is used of a socket to name its other end. */
 export interface RemoteEnd {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
 }
 
 /**
- * `address:port`. A handshake that failed is told when its socket is closed, and no longer knows. The one that was
- * accepted remembers, since `shareConnections` has asked it; Node shows it only as `_parent`.
+ * Returns `address:port`. When a handshake failure is reported, the TLS socket is already closed
+ * and has lost its address. The underlying TCP socket (`_parent`) still has it cached, because
+ * `limitConnections` read it on accept.
  */
 export function formatRemoteAddress(
   socket: RemoteEnd & { readonly _parent?: RemoteEnd | null },
@@ -60,4 +78,16 @@ export function formatRemoteAddress(
   const { remoteAddress, remotePort } =
     socket.remoteAddress === undefined ? (socket._parent ?? socket) : socket;
   return `${remoteAddress ?? 'unknown'}:${remotePort ?? 0}`;
+}
+
+/**
+ * Throws unless `authority` contains a PEM certificate. Node's TLS silently accepts other input
+ * (empty, a file path, DER) and then trusts no peer.
+ */
+export function validateCaCertificate(authority: string | Buffer): void {
+  if (!authority.includes('-----BEGIN '))
+    throw new Error(
+      'the CA certificate is not in PEM format: it has no -----BEGIN CERTIFICATE----- line',
+    );
+  void new X509Certificate(authority);
 }

@@ -12,8 +12,7 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { ServerStream } from '../../../proto/rpc/call/server-stream.ts';
-import { ServerUnary } from '../../../proto/rpc/call/server-unary.ts';
+import { ServerStream, ServerUnary } from '../../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { liveBufferBytes, liveCount, liveHeapBytes } from '../../support/live-heap.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';

@@ -17,6 +17,8 @@ it('times out a meta store commit after twice disk-stall-ms (B5.9)', async ({ on
   const settings = singleNodeConfig(root, { 'disk-stall-ms': '60000' });
   const { keyValue } = createNodeMachine(settings, {}, { ...nodeClock, after });
   const store = await keyValue.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
-  await expect(store.commit([putOf('key', 'value')])).rejects.toThrow('no flush within 120000 ms');
+  await expect(store.commit([putOf('key', 'value')])).rejects.toThrow(
+    'flush timed out after 120000 ms',
+  );
   await store.close();
 });

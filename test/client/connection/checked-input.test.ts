@@ -51,8 +51,8 @@ describe('an option that cannot be meant', () => {
     [{ connectTimeoutMs: '5000' }, /^connectTimeoutMs "5000": expected a number/],
     [{ tls: { ca: 'pem' } }, /^tls: there is no option "ca"; expected one of authority, /],
     [{ tls: { key: 'pem' } }, /^tls: certificate and key go together$/],
-    [{ tls: { certificate: 'pem', key: 'pem' } }, /^tls cannot be used: /],
-    [{ tls: { authority: './ca.pem' } }, /^tls cannot be used: /],
+    [{ tls: { certificate: 'pem', key: 'pem' } }, /^invalid tls option: /],
+    [{ tls: { authority: './ca.pem' } }, /^invalid tls option: /],
     [{ brokers: [undefined] }, /^brokers: undefined is not accepted/],
     [
       { brokers: ['http://127.0.0.1:1'] },

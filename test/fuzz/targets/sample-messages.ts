@@ -12,7 +12,7 @@ export const schemaFiles: readonly string[] = readdirSync(schema, {
   recursive: true,
   encoding: 'utf8',
 })
-  .filter((name) => name.endsWith('.proto'))
+  .filter((name) => name.startsWith('highwater') && name.endsWith('.proto'))
   .toSorted();
 
 const root = new protobuf.Root();

@@ -5,14 +5,26 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { generate } from '../../../proto/codegen/generate.ts';
+import { Writer } from '../../../proto/codegen/runtime.ts';
+import {
+  CreateTopicRequest,
+  DescribeTopicResponse,
+} from '../../../proto/generated/highwater/v1/admin.ts';
 import { Failure } from '../../../proto/generated/highwater/v1/common.ts';
 import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
+import { MemberHello } from '../../../proto/generated/highwater/v1/group.ts';
+import {
+  GetMetadataRequest,
+  WatchMetadataRequest,
+} from '../../../proto/generated/highwater/v1/metadata.ts';
 import {
   PartitionOutcome,
   PlainRecord,
   ProduceRequest,
 } from '../../../proto/generated/highwater/v1/produce.ts';
-import { topicId } from '../../../proto/model/ids.ts';
+import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 
 const proto = fileURLToPath(new URL('../../../proto', import.meta.url));
 
@@ -29,7 +41,7 @@ function oracle(name: string): protobuf.Type {
 }
 
 describe('generated code', () => {
-  it('is what the schema says', () => {
+  it('is up to date with the schema', () => {
     for (const [module, text] of generate(join(proto, 'schema'))) {
       const committed = readFileSync(join(proto, 'generated', module), 'utf8');
       expect(committed, `${module} is stale: run npm run proto`).toBe(text);
@@ -92,13 +104,13 @@ describe('generated code', () => {
     );
   });
 
-  it('frames a payload from the very buffers it was given', () => {
+  it('encodes a @parts field without copying it', () => {
     const payload = Buffer.alloc(100_000, 7);
     const parts = FetchResponse.encode({ partitions: [], batches: [payload] });
     expect(parts[1]).toBe(payload);
   });
 
-  it('tells the variants of a union apart', () => {
+  it('round-trips a oneof as a discriminated union', () => {
     const failure = {
       code: 'NOT_LEADER',
       message: 'm',
@@ -113,12 +125,12 @@ describe('generated code', () => {
     expect(PartitionOutcome.decode(joined(PartitionOutcome.encode(outcome)))).toEqual(outcome);
   });
 
-  it('refuses a 64-bit number that a double cannot hold', () => {
+  it('rejects a 64-bit integer above 2^53', () => {
     const tooGreat = Buffer.from([0x20, 0x81, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10]);
     expect(() => PlainRecord.decode(tooGreat)).toThrow('2^53');
   });
 
-  it('refuses every truncation, or reads fewer fields, and never anything else', () => {
+  it('throws only INVALID_REQUEST on truncated input', () => {
     const facts = new Map([['key', 'value']]);
     const whole = joined(
       Failure.encode({ code: 'INTERNAL', message: 'text', maybeWritten: true, facts }),
@@ -133,7 +145,7 @@ describe('generated code', () => {
     }
   });
 
-  it('refuses garbage with INVALID_REQUEST and nothing else', () => {
+  it('throws only INVALID_REQUEST on random input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
         for (const codec of [ProduceRequest, FetchResponse, Failure]) {
@@ -148,14 +160,14 @@ describe('generated code', () => {
     );
   });
 
-  it('refuses a list past its bound before it is built', () => {
+  it('names the limit when a list is too long', () => {
     const element = Buffer.from([0x22, 0x00]);
     const many = Buffer.concat(Array.from({ length: 20_001 }, () => element));
     expect(() => ProduceRequest.decode(many)).toThrow('at most 20000 elements');
   });
 });
 
-it('the files for clients name one package of Go, without which its generator refuses them', () => {
+it('every public .proto file declares the go_package that Go code generation requires', () => {
   const directory = join(proto, 'schema/highwater/v1');
   for (const name of readdirSync(directory)) {
     const { root } = protobuf.parse(readFileSync(join(directory, name), 'utf8'));
@@ -163,4 +175,56 @@ it('the files for clients name one package of Go, without which its generator re
       go_package: 'highwater/v1;highwaterv1',
     });
   }
+});
+
+const id = topicId('00000000-0000-4000-8000-000000000001');
+
+describe('decoding limits', () => {
+  it('allow a DescribeTopic response for the largest topic on three brokers', () => {
+    const replicas = [1, 2, 3].map(nodeId);
+    const ends = { logEnd: offset(9), storedEnd: offset(9), highWatermark: offset(9) };
+    const rows = replicas.map((node) => ({ nodeId: node, ...ends, lagBytes: 0, lagMs: 0 }));
+    const partitions = Array.from({ length: limits.maxTopicPartitions }, (_, at) => ({
+      partition: partitionNumber(at),
+      leader: replicas[at % 3],
+      leaderEpoch: leaderEpoch(1),
+      partitionEpoch: partitionEpoch(1),
+      replicas,
+      isr: replicas,
+      elr: [],
+      semiSyncMembers: [],
+      // Broker 1 responds, and includes follower progress for the partitions that it leads.
+      progress: at % 3 === 0 ? rows : rows.slice(0, 1),
+      waitingFor: '',
+    }));
+    const response = { topicId: id, name: 'orders', partitions, settings: [] };
+    const bytes = Buffer.concat(DescribeTopicResponse.encode(response));
+    expect(bytes.length).toBeLessThan(limits.maxRpcMessageBytes);
+    expect(DescribeTopicResponse.decode(bytes).partitions).toHaveLength(partitions.length);
+  });
+});
+
+type Write = (writer: Writer, name: string) => unknown;
+
+describe('hash-flooding protection', () => {
+  // V8 hashes very long strings by length alone, so those of equal length all collide.
+  it.each<[string, { decode(bytes: Uint8Array): unknown }, Write]>([
+    ['GetMetadata topics', GetMetadataRequest, (to, name) => to.uint32(10).string(name)],
+    ['WatchMetadata topics', WatchMetadataRequest, (to, name) => to.uint32(18).string(name)],
+    ["a member's subscription", MemberHello, (to, name) => to.uint32(34).string(name)],
+    [
+      'topic settings',
+      CreateTopicRequest,
+      (to, name) => to.uint32(42).fork().uint32(10).string(name).ldelim(),
+    ],
+  ])('rejects many very long names in %s', (_, codec, write) => {
+    const decoding = (count: number, length: number) => () => {
+      const writer = Writer.create();
+      for (let at = 0; at < count; at++) write(writer, String(at).padStart(length, 'x'));
+      codec.decode(writer.finish());
+    };
+    expect(decoding(100, 16_384)).toThrow(expect.objectContaining({ code: 'INVALID_REQUEST' }));
+    expect(decoding(100, 16_383)).not.toThrow();
+    expect(decoding(limits.maxMessageLongNames, 16_384)).not.toThrow();
+  });
 });

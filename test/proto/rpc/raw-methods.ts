@@ -1,7 +1,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcCodec, StreamMethod, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 
-/** Raw bytes, framed from two parts so that ropes are exercised; the byte 0xff is malformed. */
+/** Passes bytes through, in two parts to exercise ropes. A leading 0xff counts as malformed. */
 const rawCodec: RpcCodec<Buffer> = {
   encode: (message) => [message.subarray(0, 3), message.subarray(3)],
   decode(bytes) {

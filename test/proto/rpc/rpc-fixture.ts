@@ -9,28 +9,28 @@ import type {
 import { chat } from './raw-methods.ts';
 import { deferred, StreamProbe } from './stream-probe.ts';
 
-/** A server and a channel to it; the in-memory bed also makes time pass. */
+/** A server and channels to it, over gRPC or the simulated network. */
 export interface RpcFixture {
   readonly server: RpcServer;
   /** Starts the server and opens a channel to it. */
   start(): Promise<RpcChannel>;
-  /** A channel to an address where nobody listens. */
+  /** A channel to an address with no listener. */
   unreachableChannel(): RpcChannel;
-  /** Breaks the connection of the channel under what is open. */
+  /** Breaks the open connections. */
   breakConnections(): void;
   /** Calls back a moment later. */
   later(callback: () => void): void;
-  /** Waits for the promise while time passes. */
+  /** Awaits the promise, advancing virtual time if the fixture uses it. */
   settled<Value>(promise: Promise<Value>): Promise<Value>;
   close(): Promise<void>;
 }
 
-/** Deadline of calls that are not about deadlines. */
+/** A generous deadline for tests that are not about deadlines. */
 export const deadlineMs = 5_000;
 
 export const text = (value: string) => Buffer.from(value);
 
-/** What a call that must fail is rejected with. */
+/** Expects the promise to reject, and returns its error. */
 export function rejection(promise: Promise<unknown>): Promise<HighwaterError> {
   return promise.then(
     () => expect.unreachable('the call must fail'),
@@ -38,13 +38,13 @@ export function rejection(promise: Promise<unknown>): Promise<HighwaterError> {
   );
 }
 
-/** The same while time passes. */
-export function failure(bed: RpcFixture, promise: Promise<unknown>): Promise<HighwaterError> {
-  return bed.settled(rejection(promise));
+/** Like `rejection`, but also advances the fixture's time. */
+export function failure(fixture: RpcFixture, promise: Promise<unknown>): Promise<HighwaterError> {
+  return fixture.settled(rejection(promise));
 }
 
 /** An open chat stream with a probe on each side. */
-export interface Chat {
+interface Chat {
   readonly channel: RpcChannel;
   readonly client: StreamProbe;
   readonly stream: RpcStream<Buffer>;
@@ -52,17 +52,17 @@ export interface Chat {
   readonly server: { readonly stream: RpcStream<Buffer>; readonly context: RpcCallContext };
 }
 
-/** Starts the bed and opens a chat stream over it. */
-export async function openChat(bed: RpcFixture): Promise<Chat> {
+/** Starts the fixture and opens a chat stream over it. */
+export async function openChat(fixture: RpcFixture): Promise<Chat> {
   const probe = new StreamProbe();
   const opened = deferred<Chat['server']>();
-  bed.server.stream(chat, (stream, context) => {
+  fixture.server.stream(chat, (stream, context) => {
     opened.resolve({ stream, context });
     return probe;
   });
-  const channel = await bed.start();
+  const channel = await fixture.start();
   const client = new StreamProbe();
   const stream = channel.stream(chat, client, { headers: { authorization: 'Bearer t' } });
-  const server = await bed.settled(opened.promise);
+  const server = await fixture.settled(opened.promise);
   return { channel, client, stream, probe, server };
 }

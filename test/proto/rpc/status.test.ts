@@ -6,8 +6,8 @@ import { errorToStatus, statusToError } from '../../../proto/rpc/status.ts';
 
 const codes = Object.keys(errorTable) as ErrorCode[];
 
-describe('the status of an error', () => {
-  it('keeps code, message, facts and outcome of every error', () => {
+describe('gRPC status conversion', () => {
+  it('round-trips the code, message, facts and outcome of any error', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...codes),
@@ -34,7 +34,7 @@ describe('the status of an error', () => {
     );
   });
 
-  it('maps a status without details by its number, and by whether anything was sent', () => {
+  it('maps a status without details by its code and by whether the request was sent', () => {
     const cases: [number, ErrorCode][] = [
       [1, 'CANCELLED'],
       [2, 'INTERNAL'],
@@ -56,7 +56,7 @@ describe('the status of an error', () => {
     [8, 'OVERLOADED', 'not-written'],
     [3, 'INVALID_REQUEST', 'maybe-written'],
   ])(
-    'keeps name, facts and outcome of a code of a later version, at status %i',
+    'keeps the name, facts and outcome of an unknown error code with status %i',
     (code, known, outcome) => {
       const metadata = new Map(Object.entries({ quota: '7', outcome }));
       const details = encodeErrorDetails(code, 'm', {
@@ -72,7 +72,7 @@ describe('the status of an error', () => {
     },
   );
 
-  it('fits into the 8 KiB of headers that clients in other languages take, whatever the letters', () => {
+  it('truncates non-ASCII text to fit the common 8 KiB header limit', () => {
     const text = '日'.repeat(2_000);
     const { message, details } = errorToStatus(
       new HighwaterError('INVALID_CONFIG', text, { facts: { value: text } }),
@@ -83,7 +83,7 @@ describe('the status of an error', () => {
     expect(bytes).toBeLessThan(7 * 1024);
   });
 
-  it('reads details that are damaged as no details, never as an exception', () => {
+  it('ignores corrupt details without throwing', () => {
     const whole = errorToStatus(
       new HighwaterError('NOT_LEADER', 'm', { facts: { leader: 3 } }),
     ).details;

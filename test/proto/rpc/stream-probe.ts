@@ -1,7 +1,7 @@
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcStreamHandlers } from '../../../proto/runtime/rpc.ts';
 
-/** Handlers that note what they are told, and promises for what a test waits for. */
+/** Stream handlers that record every event and let a test wait for a condition. */
 export class StreamProbe implements RpcStreamHandlers<Buffer> {
   readonly received: Buffer[] = [];
   readonly closed: Promise<HighwaterError | undefined>;
@@ -60,7 +60,7 @@ export class StreamProbe implements RpcStreamHandlers<Buffer> {
 }
 
 /** A promise and its resolver. */
-export interface Deferred<Value> {
+interface Deferred<Value> {
   readonly promise: Promise<Value>;
   readonly resolve: (value: Value) => void;
 }

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 
-/** A clock under test and the way to let its time pass until something has happened. */
+/** `until` lets the clock's time pass until the predicate holds. */
 export interface ClockUnderTest {
   readonly clock: Clock;
   readonly until: (predicate: () => boolean) => Promise<void>;
 }
 
-/** What every Clock does. */
+/** The conformance suite for Clock implementations. */
 export function clockConformance(make: () => ClockUnderTest): void {
-  test('a callback comes once and not before its time', async () => {
+  test('fires a timer once and never early', async () => {
     const { clock, until } = make();
     const started = clock.now();
     const calls: number[] = [];
@@ -23,7 +23,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(calls[0]).toBeGreaterThanOrEqual(started + 20);
   });
 
-  test('a cancelled timer never calls, and a late cancel is harmless', async () => {
+  test('never fires a cancelled timer, and ignores a late cancel', async () => {
     const { clock, until } = make();
     const calls: string[] = [];
     const cancelled = clock.after(5, () => calls.push('cancelled'));
@@ -35,7 +35,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(calls).toEqual(['kept']);
   });
 
-  test('soon comes after the work and the promise reactions of this turn', async () => {
+  test('runs soon callbacks after the current tick and its microtasks', async () => {
     const { clock, until } = make();
     const order: string[] = [];
     clock.after(0, () => {
@@ -49,7 +49,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(order).toEqual(['turn', 'promise', 'soon']);
   });
 
-  test('soon calls come in the order they were asked for', async () => {
+  test('runs soon callbacks in scheduling order', async () => {
     const { clock, until } = make();
     const order: number[] = [];
     for (const index of [0, 1, 2, 3]) clock.soon(() => order.push(index));
@@ -57,17 +57,17 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(order).toEqual([0, 1, 2, 3]);
   });
 
-  test('the monotonic clock never goes back and the wall clock is of this age', async () => {
+  test('has a monotonic now() and a plausible integer wall()', async () => {
     const { clock, until } = make();
     const seen: number[] = [clock.now()];
     for (const ms of [1, 2, 3]) clock.after(ms, () => seen.push(clock.now()));
     await until(() => seen.length === 4);
-    expect(seen.toSorted((one, other) => one - other)).toEqual(seen);
+    expect(seen.toSorted((a, b) => a - b)).toEqual(seen);
     expect(clock.wall()).toBeGreaterThan(Date.UTC(2025, 0));
     expect(Number.isInteger(clock.wall())).toBe(true);
   });
 
-  test('a delay beyond 2^31 ms waits and does not fire at once', async () => {
+  test('does not fire a delay above 2^31 ms immediately', async () => {
     const { clock, until } = make();
     let isFired = false;
     const timer = clock.after(2 ** 31 + 1000, () => {

@@ -1,68 +1,97 @@
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as tick } from 'node:timers/promises';
 import { describe, expect, it, test } from 'vitest';
-import { FairQueue, Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairQueue, forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { SlowWork } from '../rpc/grpc/slow-work.ts';
 import { stall } from './stall.ts';
 
-describe('a few at once', () => {
-  test('begins so many, and the rest in order', async () => {
-    const gate = new Semaphore(2);
+describe('Semaphore', () => {
+  test('runs as many tasks as it has permits, and the rest in arrival order', async () => {
+    const semaphore = new Semaphore(2);
     const ends: (() => void)[] = [];
-    const begun: number[] = [];
+    const started: number[] = [];
     const all = [0, 1, 2, 3, 4].map((index) =>
-      gate.run(() => {
-        begun.push(index);
+      semaphore.run(() => {
+        started.push(index);
         return new Promise<void>((resolve) => {
           ends.push(resolve);
         });
       }),
     );
-    await turn();
-    expect(begun).toEqual([0, 1]);
+    await tick();
+    expect(started).toEqual([0, 1]);
     for (let ended = 0; ended < 5; ended++) {
       ends[ended]?.();
-      await turn();
+      await tick();
     }
     await Promise.all(all);
-    expect(begun).toEqual([0, 1, 2, 3, 4]);
+    expect(started).toEqual([0, 1, 2, 3, 4]);
   });
 
-  test('goes on after a failure', async () => {
-    const gate = new Semaphore(1);
-    await expect(gate.run(() => Promise.reject(new Error('EIO')))).rejects.toThrow('EIO');
-    expect(await gate.run(() => Promise.resolve('next'))).toBe('next');
+  test('releases the permit of a failed task', async () => {
+    const semaphore = new Semaphore(1);
+    await expect(semaphore.run(() => Promise.reject(new Error('EIO')))).rejects.toThrow('EIO');
+    expect(await semaphore.run(() => Promise.resolve('next'))).toBe('next');
   });
 });
 
-it('a line is worked off in turns, and a stalled source holds up no other', async () => {
-  const work = new SlowWork();
-  const context = () => ({ ...work.clock, signal: new AbortController().signal });
-  const few = new FairQueue<string>();
-  const { wait } = stall();
-  const twenty = (source: string, answer: () => Promise<void>) =>
-    Promise.all(Array.from({ length: 20 }, () => few.run(source, context(), answer)));
-  void twenty('stalled', wait);
-  await twenty('quick', async () => work.do());
-  expect(work.count).toBe(20);
-  expect(work.maxPerTick).toBeLessThanOrEqual(4);
+describe('FairQueue', () => {
+  it('drains a key over several ticks while another key is stalled', async () => {
+    const work = new SlowWork();
+    const context = () => ({ ...work.clock, signal: new AbortController().signal });
+    const queue = new FairQueue<string>();
+    const { wait } = stall();
+    const twenty = (key: string, task: () => Promise<void>) =>
+      Promise.all(Array.from({ length: 20 }, () => queue.run(key, context(), task)));
+    void twenty('stalled', wait);
+    await twenty('quick', async () => work.do());
+    expect(work.count).toBe(20);
+    expect(work.maxPerTick).toBeLessThanOrEqual(4);
+  });
+
+  it('removes cancelled callers from a stalled queue without losing a slot', async () => {
+    const { clock } = new SlowWork();
+    const queue = new FairQueue<string>();
+    const { stalled, wait } = stall();
+    const enqueue = ({ signal }: AbortController) => queue.run('s', { ...clock, signal }, wait);
+    const [stays, goes] = [new AbortController(), new AbortController()];
+    const results = [stays, goes].map(enqueue);
+    const left: unknown[] = [];
+    const leave = () => void enqueue(goes).catch((reason: unknown) => left.push(reason));
+    leave();
+    results.push(enqueue(stays));
+    goes.abort('gone');
+    leave();
+    await expect.poll(() => left).toEqual(['gone', 'gone']);
+    expect(stalled.asked).toBe(2);
+    stalled.release();
+    await Promise.all(results);
+    expect(stalled.asked).toBe(3);
+  });
 });
 
-it('who gives up behind a stalled source leaves the line, and takes no place with it', async () => {
-  const { clock } = new SlowWork();
-  const few = new FairQueue<string>();
-  const { stalled, wait } = stall();
-  const ask = ({ signal }: AbortController) => few.run('s', { ...clock, signal }, wait);
-  const [stays, goes] = [new AbortController(), new AbortController()];
-  const answers = [stays, goes].map(ask);
-  const left: unknown[] = [];
-  const leave = () => void ask(goes).catch((reason: unknown) => left.push(reason));
-  leave();
-  answers.push(ask(stays));
-  goes.abort('gone');
-  leave();
-  await expect.poll(() => left).toEqual(['gone', 'gone']);
-  expect(stalled.asked).toBe(2);
-  stalled.release();
-  await Promise.all(answers);
-  expect(stalled.asked).toBe(3);
+describe('forEachConcurrent', () => {
+  it('starts items in order and stays within the concurrency limit', async () => {
+    const started: number[] = [];
+    let running = 0;
+    let maxRunning = 0;
+    await forEachConcurrent([1, 2, 3, 4, 5], 2, async (item) => {
+      started.push(item);
+      maxRunning = Math.max(maxRunning, ++running);
+      await tick();
+      running--;
+    });
+    expect(started).toEqual([1, 2, 3, 4, 5]);
+    expect(maxRunning).toBe(2);
+  });
+
+  it('starts no task after a failure, and rejects only once running tasks finish', async () => {
+    const finished: number[] = [];
+    const result = forEachConcurrent([1, 2, 3], 2, async (item) => {
+      if (item === 1) throw new Error('EIO');
+      await tick();
+      finished.push(item);
+    });
+    await expect(result).rejects.toThrow('EIO');
+    expect(finished).toEqual([2]);
+  });
 });

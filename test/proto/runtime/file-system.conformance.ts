@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { type FileSystem, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
 
-/** A file system under test, an empty directory on it, and what to do afterwards. */
+/** `root` is an empty directory on the file system. */
 export interface FileSystemUnderTest {
   readonly fileSystem: FileSystem;
   readonly root: string;
@@ -22,7 +22,7 @@ export async function contentOf(fileSystem: FileSystem, path: string): Promise<s
   }
 }
 
-/** Makes a file of these bytes; unsynced. */
+/** Creates a file without syncing it. */
 export async function put(fileSystem: FileSystem, path: string, text: string): Promise<void> {
   const file = await fileSystem.open(path, 'create');
   await writeAll(file, [bytes(text)], 0);
@@ -40,7 +40,7 @@ export async function errnoOf(operation: Promise<unknown>): Promise<string> {
   return 'no error';
 }
 
-/** What every FileSystem does while nothing fails. */
+/** The conformance suite for FileSystem implementations, without injected faults. */
 export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>): void {
   const disposals: (() => Promise<void>)[] = [];
   afterEach(async () => {
@@ -52,7 +52,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     return { fs: made.fileSystem, root: made.root };
   };
 
-  test('what was written is read back, by other handles too', async () => {
+  test('reads back written bytes, including through other handles', async () => {
     const { fs, root } = await start();
     const file = await fs.open(`${root}/a`, 'create');
     expect(await file.write([bytes('hello '), bytes(''), bytes('world')], 0)).toBe(11);
@@ -68,7 +68,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     await file.close();
   });
 
-  test('a write beyond the end leaves zeros between', async () => {
+  test('fills the gap with zeros when writing past the end', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, 'abc');
     const file = await fs.open(`${root}/a`, 'write');
@@ -77,7 +77,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(await contentOf(fs, `${root}/a`)).toBe('abc\0\0z');
   });
 
-  test('thousands of small buffers and none at all are written as asked', async () => {
+  test('writes thousands of small buffers, or an empty list', async () => {
     const { fs, root } = await start();
     const file = await fs.open(`${root}/a`, 'create');
     const many = Array.from({ length: 5000 }, (_, index) => bytes(`${index},`));
@@ -92,7 +92,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(content.slice(end) === Buffer.concat(large).toString('latin1')).toBe(true);
   });
 
-  test('truncate cuts, and extends with zeros', async () => {
+  test('truncate shortens a file or extends it with zeros', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, 'abcdef');
     const file = await fs.open(`${root}/a`, 'write');
@@ -105,7 +105,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     await file.close();
   });
 
-  test('what was written after a truncate replaces what was cut', async () => {
+  test('does not restore truncated bytes on a later write', async () => {
     const { fs, root } = await start();
     const file = await fs.open(`${root}/a`, 'create');
     await file.write([bytes('0123456789')], 0);
@@ -118,7 +118,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     await file.close();
   });
 
-  test('opening says which file is missing, is a directory, or may not be written', async () => {
+  test('reports ENOENT, EISDIR and EBADF for invalid opens and handles', async () => {
     const { fs, root } = await start();
     expect(await errnoOf(fs.open(`${root}/a`, 'read'))).toBe('ENOENT');
     expect(await errnoOf(fs.open(`${root}/a`, 'write'))).toBe('ENOENT');
@@ -135,7 +135,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     await again.close();
   });
 
-  test('directories are made with their parents, listed in order and described', async () => {
+  test('creates nested directories, lists them sorted and stats their entries', async () => {
     const { fs, root } = await start();
     await fs.makeDirectory(`${root}/x/y`);
     await fs.makeDirectory(`${root}/x/y`);
@@ -151,7 +151,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(await errnoOf(fs.makeDirectory(`${root}/x/a`))).toBe('EEXIST');
   });
 
-  test('a rename replaces its target at once and moves directories whole', async () => {
+  test('rename replaces the target file and moves whole directories', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, 'new');
     await put(fs, `${root}/b`, 'old content');
@@ -171,7 +171,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(await errnoOf(fs.rename(`${root}/z`, `${root}/b`))).toBe('ENOTDIR');
   });
 
-  test('removing is harmless when there is nothing, and open handles still read', async () => {
+  test('remove ignores missing paths and leaves open handles readable', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, 'abc');
     const reader = await fs.open(`${root}/a`, 'read');
@@ -190,7 +190,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(await fs.list(root)).toEqual([]);
   });
 
-  test('a file removed and made again starts empty', async () => {
+  test('recreates a removed file as empty', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, 'abc');
     await fs.remove(`${root}/a`);
@@ -199,7 +199,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     await file.close();
   });
 
-  test('writes of several handles and in any number at once all arrive', async () => {
+  test('applies concurrent writes from several handles', async () => {
     const { fs, root } = await start();
     await put(fs, `${root}/a`, '');
     const files = await Promise.all([1, 2, 3].map(() => fs.open(`${root}/a`, 'write')));
@@ -214,7 +214,7 @@ export function fileSystemConformance(make: () => Promise<FileSystemUnderTest>):
     expect(await contentOf(fs, `${root}/a`)).toBe('012012012012');
   });
 
-  test('there is space, and a directory of its own can be locked once', async () => {
+  test('reports free space and grants a lock to one holder at a time', async () => {
     const { fs, root } = await start();
     expect(await fs.freeBytes(root)).toBeGreaterThan(1024 * 1024);
     const lock = await fs.lock(`${root}/lock`);

@@ -8,7 +8,6 @@ import type {
   KeyValueStore,
 } from '../../../proto/runtime/key-value.ts';
 
-/** An opener under test, a directory for a store, and what to do afterwards. */
 export interface KeyValueUnderTest {
   readonly opener: KeyValueOpener;
   readonly directory: string;
@@ -39,7 +38,7 @@ export async function codeOf(operation: () => unknown): Promise<string> {
   return 'no error';
 }
 
-/** What every KeyValueStore does while nothing fails. */
+/** The conformance suite for KeyValueStore implementations, without injected faults. */
 export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): void {
   const disposals: (() => Promise<void>)[] = [];
   afterEach(async () => {
@@ -57,7 +56,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
   };
 
   test.each(['synced', 'unsynced'] as const)(
-    'a commit of a %s store is visible once it resolved, and after a clean reopen',
+    'keeps a commit across a clean reopen (%s)',
     async (durability) => {
       const { store, open } = await start(durability);
       expect(store.get('state', bytes('a'))).toBeUndefined();
@@ -89,7 +88,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(keysOf({ from: bytes('aa'), to: bytes('aa\x00') })).toEqual([]);
   });
 
-  test('a range is one consistent view, whatever is committed while it is read', async () => {
+  test('iterates a range as a snapshot, unaffected by concurrent commits', async () => {
     const { store } = await start();
     await store.commit([putOf('a', '1'), putOf('b', '1'), putOf('c', '1')]);
     const iterator = store.range('state', {})[Symbol.iterator]();
@@ -100,7 +99,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(textOf(store.range('state', {}))).toEqual(['a=1', 'b=2', 'bb=2', 'c=2']);
   });
 
-  test('the changes of a commit take effect in order, commits in the order of their calls', async () => {
+  test('applies changes and commits in call order', async () => {
     const { store } = await start();
     await Promise.all([
       store.commit([putOf('a', '1'), putOf('b', '1')]),
@@ -115,7 +114,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(textOf(store.range('state', {}))).toEqual(['c=4', 'd=3']);
   });
 
-  test('the caller may use its buffers again once the commit resolved, and those it was given', async () => {
+  test('shares no memory with buffers passed in or returned', async () => {
     const { store } = await start();
     const key = bytes('a');
     const value = Buffer.alloc(5000, 'x');
@@ -131,7 +130,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(String(first?.key)).toBe('a');
   });
 
-  test('keys of every allowed length work, and others are a programming error', async () => {
+  test('accepts the longest key and asserts on invalid keys and tables', async () => {
     const { store } = await start();
     const longest = bytes('k'.repeat(1978));
     await store.commit([{ table: 'state', key: longest, value: Buffer.alloc(100_000, 1) }]);
@@ -145,7 +144,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     await store.commit([putOf('a', '1')]);
   });
 
-  test('close waits for commits, and a closed store refuses', async () => {
+  test('waits for pending commits on close, then fails with CLOSED', async () => {
     const { store, open } = await start();
     const commit = store.commit([putOf('a', '1')]);
     await store.close();
@@ -157,7 +156,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(textOf((await open()).range('state', {}))).toEqual(['a=1']);
   });
 
-  test('wipe leaves nothing, and is harmless where nothing is', async () => {
+  test('wipe deletes a store and ignores a missing one', async () => {
     const { store, open, opener, directory } = await start('unsynced');
     await store.commit([putOf('a', '1')]);
     await store.close();
@@ -166,7 +165,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     expect(textOf((await open()).range('state', {}))).toEqual([]);
   });
 
-  test('any sequence of commits leaves what a sorted map would hold', async () => {
+  test('matches a sorted map under random commits', async () => {
     const key = fc.stringMatching(/^[ab\xff]{1,3}$/);
     const change = fc.oneof(
       fc.record({ key, value: fc.option(fc.string({ maxLength: 3 })) }),
@@ -186,7 +185,7 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
             return store.commit(changes.map(changeOf));
           });
           await Promise.all(commits);
-          const expected = [...model].sort(([one], [other]) => (one < other ? -1 : 1));
+          const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1));
           expect(textOf(store.range('log', {}))).toEqual(expected.map(([k, v]) => `${k}=${v}`));
         },
       ),

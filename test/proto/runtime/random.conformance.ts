@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { isUuid } from '../../../proto/model/ids.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 
-/** What every Random does. */
+/** The conformance suite for Random implementations. */
 export function randomConformance(make: () => Random): void {
-  test.each([1, 2, 3, 1000, 2 ** 31, 2 ** 32])('below %d stays below it', (bound) => {
+  test.each([1, 2, 3, 1000, 2 ** 31, 2 ** 32])('below(%d) returns integers in range', (bound) => {
     const random = make();
     for (let draw = 0; draw < 1000; draw++) {
       const value = random.below(bound);
@@ -12,7 +12,7 @@ export function randomConformance(make: () => Random): void {
     }
   });
 
-  test('every value below a small bound comes about equally often', () => {
+  test('draws uniformly below a small bound', () => {
     const random = make();
     const counts = [0, 0, 0, 0, 0];
     for (let draw = 0; draw < 20_000; draw++) {
@@ -23,14 +23,14 @@ export function randomConformance(make: () => Random): void {
     for (const count of counts) expect(Math.abs(count - 4000)).toBeLessThan(510);
   });
 
-  test('values above 2^31 come too', () => {
+  test('draws values above 2^31', () => {
     const random = make();
     const values = Array.from({ length: 200 }, () => random.below(2 ** 32));
     expect(Math.max(...values)).toBeGreaterThan(2 ** 31);
     expect(new Set(values).size).toBeGreaterThan(190);
   });
 
-  test('uuids are version 4, in the spelling of ids, and differ', () => {
+  test('generates distinct lower-case version 4 UUIDs', () => {
     const random = make();
     const drawn = Array.from({ length: 500 }, () => random.uuid());
     for (const text of drawn) {
@@ -40,7 +40,7 @@ export function randomConformance(make: () => Random): void {
     expect(new Set(drawn).size).toBe(500);
   });
 
-  test('a bound that is not a whole number from 1 to 2^32 is a programming error', () => {
+  test('asserts that the bound is an integer from 1 to 2^32', () => {
     const random = make();
     for (const bound of [0, -1, 1.5, 2 ** 32 + 1, Number.NaN]) {
       expect(() => random.below(bound)).toThrow('must hold');

@@ -1,4 +1,4 @@
-/** What answers nothing until it is released. */
+/** Returns a `wait` function that counts its calls and blocks until `stalled.release()`. */
 export function stall() {
   const stalled = { asked: 0, release: (): void => undefined };
   const released = new Promise<void>((resolve) => (stalled.release = resolve));

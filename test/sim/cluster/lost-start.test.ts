@@ -64,7 +64,8 @@ it.each([4n, 5n])(
     const read = await cutLog(0);
     await expect(read({ from: { offset, leaderEpoch: 1 } })).rejects.toMatchObject({
       code: 'POSITION_LOST',
-      message: 't/0: The history at this position was cut off. The histories part at offset 2.',
+      message:
+        't/0: The log was truncated and no longer contains this position. The histories part at offset 2.',
       facts: { topic: 't', partition: '0', divergedAt: '2' },
     });
     expect(await read({ from: { offset: 2n, leaderEpoch: 1 } })).toBe(0);

@@ -5,14 +5,14 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type {
-  KeyRange,
-  KeyValueChange,
-  KeyValueOpener,
-  KeyValueStore,
+import {
+  checkKey,
+  type KeyRange,
+  type KeyValueChange,
+  type KeyValueOpener,
+  type KeyValueStore,
 } from '../../../proto/runtime/key-value.ts';
-import { checkKey } from '../../../proto/runtime/key-value.ts';
-import { SortedTables } from '../runtime/sorted-tables.ts';
+import { SortedTables } from '../runtime/memory-key-value.ts';
 
 export function lossyKeyValueOpener(inner: KeyValueOpener): KeyValueOpener {
   return {

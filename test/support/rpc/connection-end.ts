@@ -1,13 +1,12 @@
 /**
- * One end of a connection in memory. Each end knows only what reached it: after a cut, one may take
- * the connection for open while the other has given it up. Like its TCP model an end that hears
- * nothing in answer to its probes gives up, and a packet to an end that is gone is answered by a reset.
+ * A simulated TCP connection. Each end knows only what has reached it, so during a partition one
+ * end can consider the connection open after the other has dropped it. An end closes when its
+ * keepalive times out, and a packet to a closed end triggers a reset.
  */
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { OneWay, type Road } from './one-way.ts';
 
-/** A call that lives on a connection; told when the connection is lost. */
+/** A call that is notified when its connection is lost. */
 export interface CallOnConnection {
   lost(): void;
 }
@@ -15,25 +14,25 @@ export interface CallOnConnection {
 export class ConnectionEnd {
   readonly host: string;
   readonly #clock: Clock;
-  readonly #out: OneWay;
+  readonly #out: PacketQueue;
   #peer: ConnectionEnd | undefined;
   #isOpen = true;
   readonly #calls = new Set<CallOnConnection>();
   readonly #onClosed: () => void;
 
-  constructor(host: string, clock: Clock, road: Road, onClosed: () => void) {
+  constructor(host: string, clock: Clock, route: Route, onClosed: () => void) {
     this.host = host;
     this.#clock = clock;
-    this.#out = new OneWay(road);
+    this.#out = new PacketQueue(route);
     this.#onClosed = onClosed;
   }
 
-  /** Joins two ends and starts their probes. */
-  static join(one: ConnectionEnd, other: ConnectionEnd): void {
-    one.#peer = other;
-    other.#peer = one;
-    one.#probe();
-    other.#probe();
+  /** Connects two ends and starts their keepalives. */
+  static join(a: ConnectionEnd, b: ConnectionEnd): void {
+    a.#peer = b;
+    b.#peer = a;
+    a.#scheduleKeepalive();
+    b.#scheduleKeepalive();
   }
 
   get isOpen(): boolean {
@@ -62,7 +61,7 @@ export class ConnectionEnd {
     this.#calls.delete(call);
   }
 
-  /** This end takes the connection for lost; the other end is not told. */
+  /** Closes this end without notifying the peer. */
   lose(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
@@ -72,34 +71,78 @@ export class ConnectionEnd {
     for (const call of calls) call.lost();
   }
 
-  /** Ends the connection and tells the other end. */
+  /** Closes this end and notifies the peer. */
   close(): void {
     const peer = this.#peer;
     this.send(() => peer?.lose());
     this.lose();
   }
 
-  /** The process of this end is gone: nothing of it runs any more. A killed one resets its peer. */
-  die(isHeard: boolean): void {
+  /** Simulates a crash of this end's process: none of its callbacks run again. */
+  die(resetsPeer: boolean): void {
     const peer = this.#peer;
-    if (isHeard) this.send(() => peer?.lose());
+    if (resetsPeer) this.send(() => peer?.lose());
     this.#isOpen = false;
     this.#calls.clear();
     this.#onClosed();
   }
 
-  /** Lets through what was held on its way from here. */
+  /** Delivers the outgoing packets that were held. */
   release(): void {
     this.#out.release();
   }
 
-  #probe(): void {
+  #scheduleKeepalive(): void {
     this.#clock.after(limits.rpcKeepaliveMs, () => {
       if (!this.#isOpen) return;
       const peer = this.#peer;
       const timeout = this.#clock.after(limits.rpcKeepaliveTimeoutMs, () => this.lose());
       this.send(() => peer?.send(() => timeout.cancel()));
-      this.#probe();
+      this.#scheduleKeepalive();
     });
+  }
+}
+
+/** The network conditions for one direction of a connection. */
+interface Route {
+  /** Milliseconds that a packet sent at this moment takes. */
+  readonly latencyMs: () => number;
+  /** True while packets of this direction are held back. */
+  readonly isHeld: () => boolean;
+  readonly receiverClock: Clock;
+}
+
+/**
+ * One direction of a connection. Packets arrive in order on the receiver's clock. While the
+ * direction is held they wait, as with TCP retransmission: none is ever skipped.
+ */
+class PacketQueue {
+  readonly #route: Route;
+  readonly #packets: (() => void)[] = [];
+  /** Packets that came due while held. */
+  #overdue = 0;
+
+  constructor(route: Route) {
+    this.#route = route;
+  }
+
+  send(packet: () => void): void {
+    this.#packets.push(packet);
+    this.#route.receiverClock.after(this.#route.latencyMs(), () => this.#arrive());
+  }
+
+  /** Lets through what came due while the direction was held. */
+  release(): void {
+    const count = this.#overdue;
+    this.#overdue = 0;
+    for (let index = 0; index < count; index++) {
+      this.#route.receiverClock.after(this.#route.latencyMs(), () => this.#arrive());
+    }
+  }
+
+  /** Always delivers the oldest packet, so that varying latency cannot reorder them. */
+  #arrive(): void {
+    if (this.#route.isHeld()) this.#overdue++;
+    else this.#packets.shift()?.();
   }
 }

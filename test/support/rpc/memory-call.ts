@@ -1,7 +1,7 @@
-/**
- * Both ends of a call that never leaves the process; packets between them travel on virtual time.
- */
+/** The client and server transports of a simulated call, connected by packets on virtual time. */
 
+import { limits } from '../../../proto/model/limits.ts';
+import type { RpcStatus } from '../../../proto/rpc/status.ts';
 import type {
   AcceptCall,
   ClientTransport,
@@ -10,15 +10,13 @@ import type {
   OutgoingCall,
   ServerTransport,
   ServerTransportListener,
-} from '../../../proto/rpc/call/transport.ts';
-import type { RpcStatus } from '../../../proto/rpc/status.ts';
+} from '../../../proto/rpc/transport.ts';
 import type { RpcBytes } from '../../../proto/runtime/rpc.ts';
 import type { CallOnConnection, ConnectionEnd } from './connection-end.ts';
-import { MessageLane } from './message-lane.ts';
 
 const unavailable = 14;
 
-/** The caller's end of a call in memory. It makes the server's end when the call arrives there. */
+/** The client's end of a call. It also creates the server's end. */
 export class MemoryClientCall implements ClientTransport, CallOnConnection {
   readonly canCoalesce = true;
   readonly #end: ConnectionEnd;
@@ -27,7 +25,7 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   readonly #responses: MessageLane;
   readonly #server: MemoryServerCall;
   #wasSent = false;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(
     ends: { readonly client: ConnectionEnd; readonly server: ConnectionEnd },
@@ -60,24 +58,24 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   }
 
   write(batch: readonly RpcBytes[], done: () => void): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#wasSent = true;
     this.#requests.write(batch, done);
   }
 
   read(): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#responses.read();
     this.#afterRead();
   }
 
   halfClose(): void {
-    if (!this.#isOver) this.#requests.end();
+    if (!this.#isFinished) this.#requests.end();
   }
 
   cancel(status: RpcStatus): void {
-    if (this.#isOver) return;
-    this.#end.send(() => this.#server.gone());
+    if (this.#isFinished) return;
+    this.#end.send(() => this.#server.finish());
     this.#finish(status);
   }
 
@@ -85,7 +83,7 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
     this.#finish({ code: unavailable, message: 'the connection was lost' });
   }
 
-  /** Success waits until the messages before it are read. */
+  /** An OK status, held back until the preceding messages are read. */
   #success: RpcStatus | undefined;
 
   #afterRead(): void {
@@ -95,7 +93,7 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   #asCaller(): Caller {
     return {
       onOpen: () => {
-        if (!this.#isOver) this.#listener.onOpen();
+        if (!this.#isFinished) this.#listener.onOpen();
       },
       onStatus: (status) => {
         if (status.code === 0 && !this.#responses.isEmpty) this.#success = status;
@@ -105,8 +103,8 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   }
 
   #finish(status: RpcStatus): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#end.remove(this);
     this.#requests.stop();
     this.#responses.stop();
@@ -114,7 +112,7 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   }
 }
 
-/** What a server's end tells the caller's end, as packets. */
+/** Events that the server's end sends to the client's end. */
 interface Caller {
   onOpen(): void;
   onStatus(status: RpcStatus): void;
@@ -133,7 +131,7 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
   #lanes: Lanes | undefined;
   #listener: ServerTransportListener | undefined;
   #isClosed = false;
-  #isGone = false;
+  #isFinished = false;
   readonly requestReceiver = {
     onMessage: (bytes: Buffer) => {
       if (!this.#isClosed) this.#listener?.onMessage(bytes);
@@ -148,7 +146,7 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
     this.#caller = caller;
   }
 
-  /** Work takes no virtual time, so nobody has to wait. */
+  /** Work takes no virtual time, so it never needs to be deferred. */
   schedule(work: () => void): void {
     work();
   }
@@ -176,19 +174,122 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#end.send(() => this.#caller.onStatus(status));
-    this.#end.clock.soon(() => this.gone());
+    this.#end.clock.soon(() => this.finish());
   }
 
   lost(): void {
-    this.gone();
+    this.finish();
   }
 
-  /** The caller has the status, has cancelled or is lost. */
-  gone(): void {
-    if (this.#isGone) return;
-    this.#isGone = true;
+  /** Called once the status is sent, the client cancels, or the connection is lost. */
+  finish(): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#isClosed = true;
     this.#end.remove(this);
     this.#listener?.onClose();
+  }
+}
+
+/** The receiver sends a window update once it has read this many bytes. */
+const creditBytes = limits.rpcWindowBytes / 4;
+
+interface LaneReceiver {
+  onMessage(bytes: Buffer): void;
+  /** Reached after the last message. */
+  onEnd(): void;
+}
+
+/**
+ * One direction of a call, with HTTP/2-style flow control. Messages are copied when sent and wait
+ * at the receiver until read. Once a full window is unread, writes complete only after a window
+ * update.
+ */
+class MessageLane {
+  readonly #sender: ConnectionEnd;
+  readonly #receiver: ConnectionEnd;
+  readonly #target: LaneReceiver;
+  /** Sender side: bytes sent and not yet covered by a window update. */
+  #unreadBytes = 0;
+  /** Completion callbacks of writes that found the window full. */
+  #blockedWrites: (() => void)[] = [];
+  /** Receiver side: bytes read since the last window update. */
+  #owedBytes = 0;
+  /** Receiver side: unread messages. `undefined` marks the end of the stream. */
+  readonly #arrived: (Buffer | undefined)[] = [];
+  #isReadPending = false;
+  #isStopped = false;
+
+  constructor(sender: ConnectionEnd, receiver: ConnectionEnd, target: LaneReceiver) {
+    this.#sender = sender;
+    this.#receiver = receiver;
+    this.#target = target;
+  }
+
+  write(batch: readonly RpcBytes[], done: () => void): void {
+    for (const parts of batch) {
+      const bytes = Buffer.concat(parts);
+      this.#unreadBytes += bytes.length;
+      this.#sender.send(() => this.#arrive(bytes));
+    }
+    if (this.#unreadBytes < limits.rpcWindowBytes) this.#sender.clock.soon(done);
+    else this.#blockedWrites.push(done);
+  }
+
+  /** Sends the end-of-stream marker after the messages. */
+  end(): void {
+    this.#sender.send(() => this.#arrive(undefined));
+  }
+
+  /** Receiver side: requests the next message or the end. */
+  read(): void {
+    this.#isReadPending = true;
+    this.#deliver();
+  }
+
+  /** True if nothing waits to be read. */
+  get isEmpty(): boolean {
+    return this.#arrived.length === 0;
+  }
+
+  /** Drops in-flight messages and suppresses all further callbacks. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#arrived.length = 0;
+    this.#blockedWrites = [];
+  }
+
+  #arrive(bytes: Buffer | undefined): void {
+    if (this.#isStopped) return;
+    this.#arrived.push(bytes);
+    this.#deliver();
+  }
+
+  #deliver(): void {
+    if (!this.#isReadPending || this.#isStopped || this.#arrived.length === 0) return;
+    this.#isReadPending = false;
+    const bytes = this.#arrived.shift();
+    if (bytes === undefined) {
+      this.#target.onEnd();
+      return;
+    }
+    this.#giveCredit(bytes.length);
+    this.#target.onMessage(bytes);
+  }
+
+  #giveCredit(bytes: number): void {
+    this.#owedBytes += bytes;
+    if (this.#owedBytes < creditBytes) return;
+    const owed = this.#owedBytes;
+    this.#owedBytes = 0;
+    this.#receiver.send(() => this.#onWindowUpdate(owed));
+  }
+
+  #onWindowUpdate(bytes: number): void {
+    this.#unreadBytes -= bytes;
+    if (this.#unreadBytes >= limits.rpcWindowBytes) return;
+    const blockedWrites = this.#blockedWrites;
+    this.#blockedWrites = [];
+    for (const done of blockedWrites) done();
   }
 }

@@ -1,40 +1,56 @@
 /**
- * Remote calls over virtual time: the in-memory twin of gRPC. Messages are encoded and decoded for
- * real; streams, deadlines and bounds are the very code that runs over gRPC (proto/rpc/call).
+ * A simulated RPC network on virtual time. It uses the real codecs, and the same code for streams,
+ * deadlines and limits as gRPC does (proto/rpc).
  *
- * Hosts are names, an address is `host:port`. A direction between two hosts can be held (packets wait,
- * probes find out after a while), connections can be broken (both ends learn it) and a host can crash
- * (a killed process resets its connections, a machine without power does not).
+ * Addresses are `host:port` with arbitrary host names. Tests can hold packets in one direction,
+ * break connections, and crash hosts.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { AcceptCall } from '../../../proto/rpc/call/transport.ts';
+import { CallAcceptor, HandlerTable } from '../../../proto/rpc/call-acceptor.ts';
+import { CallChannel } from '../../../proto/rpc/channel.ts';
+import type { RpcStatus } from '../../../proto/rpc/status.ts';
+import type {
+  AcceptCall,
+  ClientTransport,
+  ClientTransportListener,
+  OutgoingCall,
+} from '../../../proto/rpc/transport.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
-import type { RpcServer } from '../../../proto/runtime/rpc.ts';
+import type {
+  RpcBytes,
+  RpcChannel,
+  RpcConnector,
+  RpcServer,
+  StreamHandler,
+  StreamMethod,
+  UnaryHandler,
+  UnaryMethod,
+} from '../../../proto/runtime/rpc.ts';
 import { ConnectionEnd } from './connection-end.ts';
-import { MemoryConnector } from './memory-connector.ts';
-import { MemoryServer } from './memory-server.ts';
+import { MemoryClientCall } from './memory-call.ts';
 
-export interface MemoryRpcNetworkOptions {
-  /** Milliseconds of one packet from a host to another. */
+interface MemoryRpcNetworkOptions {
+  /** The one-way latency of a packet. */
   readonly latencyMs?: (from: string, to: string) => number;
 }
 
-/** What a process on a host uses. After a crash ask for it again with the clock of the new process. */
+/**
+ * A process's access to the network. After a crash, create a new one with the new process's clock.
+ */
 export interface MemoryRpcHost {
   readonly connector: MemoryConnector;
   createServer(): RpcServer;
 }
 
-/** A server that listens. */
-export interface MemoryListener {
+interface MemoryListener {
   readonly host: string;
   readonly clock: Clock;
   readonly accept: AcceptCall;
 }
 
 /** Both ends of a connection, each on its host. */
-export interface MemoryConnection {
+interface MemoryConnection {
   readonly client: ConnectionEnd;
   readonly server: ConnectionEnd;
   readonly accept: AcceptCall;
@@ -60,7 +76,7 @@ export class MemoryRpcNetwork {
     };
   }
 
-  /** Packets from one host to the other wait until `release`. The other direction goes on. */
+  /** Holds packets in one direction until `release`. */
   hold(from: string, to: string): void {
     this.#held.add(`${from}>${to}`);
   }
@@ -73,24 +89,24 @@ export class MemoryRpcNetwork {
     }
   }
 
-  /** Breaks every connection between two hosts; both ends learn it at once. */
-  disconnect(one: string, other: string): void {
-    for (const connection of this.#between(one, other)) {
+  /** Breaks every connection between two hosts. Both ends notice immediately. */
+  disconnect(hostA: string, hostB: string): void {
+    for (const connection of this.#between(hostA, hostB)) {
       connection.client.lose();
       connection.server.lose();
     }
   }
 
   /**
-   * The processes on a host are gone. With `isHeard` their connections are reset, as the kernel of a
-   * killed process does; without, nobody is told, as after a loss of power.
+   * Crashes the processes on a host. With `resetsPeers`, their connections are reset, as after a
+   * kill. Without it, peers are not notified, as after a power loss.
    */
-  crash(host: string, isHeard: boolean): void {
+  crash(host: string, resetsPeers: boolean): void {
     for (const [address, listener] of this.#listeners) {
       if (listener.host === host) this.#listeners.delete(address);
     }
     for (const { client, server } of [...this.#connections]) {
-      for (const end of [client, server]) if (end.host === host) end.die(isHeard);
+      for (const end of [client, server]) if (end.host === host) end.die(resetsPeers);
     }
   }
 
@@ -107,22 +123,19 @@ export class MemoryRpcNetwork {
 
   /** Called by servers that stop. */
   unlisten(listener: MemoryListener): void {
-    for (const [address, one] of this.#listeners) {
-      if (one === listener) this.#listeners.delete(address);
+    for (const [address, registered] of this.#listeners) {
+      if (registered === listener) this.#listeners.delete(address);
     }
   }
 
-  /** Called by servers that stop: ends what is still connected to them. */
+  /** Closes the remaining connections of a stopping server. */
   closeConnectionsOf(listener: MemoryListener): void {
     for (const connection of [...this.#connections]) {
       if (connection.accept === listener.accept) connection.server.close();
     }
   }
 
-  /**
-   * Called by channels. The result comes after the packets of a handshake: a connection, or undefined
-   * if nobody listens there.
-   */
+  /** Connects after a one-round-trip handshake. The result is undefined if nothing is listening. */
   connect(
     from: { readonly host: string; readonly clock: Clock },
     address: string,
@@ -130,18 +143,18 @@ export class MemoryRpcNetwork {
   ): void {
     const host = address.slice(0, address.lastIndexOf(':'));
     const listenerClock = this.#listeners.get(address)?.clock ?? from.clock;
-    const there = this.#end(from.host, from.clock, { host, clock: listenerClock });
-    const back = this.#end(host, listenerClock, from);
-    ConnectionEnd.join(there, back);
-    const entry = { client: there, server: back };
+    const clientEnd = this.#createEnd(from.host, from.clock, { host, clock: listenerClock });
+    const serverEnd = this.#createEnd(host, listenerClock, from);
+    ConnectionEnd.join(clientEnd, serverEnd);
+    const entry = { client: clientEnd, server: serverEnd };
     const handshake = { ...entry, accept: unaccepted };
     this.#connections.add(handshake);
-    there.send(() => {
+    clientEnd.send(() => {
       const listener = this.#listeners.get(address);
-      back.send(() => {
+      serverEnd.send(() => {
         this.#connections.delete(handshake);
         if (listener === undefined) {
-          there.lose();
+          clientEnd.lose();
           onResult(undefined);
           return;
         }
@@ -152,7 +165,7 @@ export class MemoryRpcNetwork {
     });
   }
 
-  #end(host: string, clock: Clock, to: { readonly host: string; readonly clock: Clock }) {
+  #createEnd(host: string, clock: Clock, to: { readonly host: string; readonly clock: Clock }) {
     const direction = `${host}>${to.host}`;
     return new ConnectionEnd(
       host,
@@ -174,13 +187,210 @@ export class MemoryRpcNetwork {
     }
   }
 
-  #between(one: string, other: string): MemoryConnection[] {
+  #between(hostA: string, hostB: string): MemoryConnection[] {
     return [...this.#connections].filter(
       ({ client, server }) =>
-        (client.host === one && server.host === other) ||
-        (client.host === other && server.host === one),
+        (client.host === hostA && server.host === hostB) ||
+        (client.host === hostB && server.host === hostA),
     );
   }
 }
 
 const unaccepted: AcceptCall = () => ({ onMessage() {}, onHalfClose() {}, onClose() {} });
+
+/** A server in memory; it drains as the gRPC server does. */
+class MemoryServer implements RpcServer {
+  readonly #network: MemoryRpcNetwork;
+  readonly #handlers = new HandlerTable();
+  readonly #acceptor: CallAcceptor;
+  readonly #listener: MemoryListener;
+  #stopping: Promise<void> | undefined;
+
+  constructor(network: MemoryRpcNetwork, process: MemoryProcess) {
+    this.#network = network;
+    this.#acceptor = new CallAcceptor({
+      handlers: this.#handlers,
+      clock: process.clock,
+      errorSink: { logger: process.logger },
+    });
+    this.#listener = {
+      host: process.host,
+      clock: process.clock,
+      accept: (call, transport) => this.#acceptor.accept(call, transport),
+    };
+  }
+
+  unary<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    handler: UnaryHandler<Request, Response>,
+  ): void {
+    this.#handlers.unary(method, handler);
+  }
+
+  stream<Request, Response>(
+    method: StreamMethod<Request, Response>,
+    handler: StreamHandler<Request, Response>,
+  ): void {
+    this.#handlers.stream(method, handler);
+  }
+
+  /** Ignores `_host` and listens on the host that created the server. */
+  async listen(_host: string, port: number): Promise<number> {
+    return Promise.resolve(this.#network.listen(port, this.#listener));
+  }
+
+  stop(graceMs: number): Promise<void> {
+    this.#stopping ??= this.#stop(graceMs);
+    return this.#stopping;
+  }
+
+  async #stop(graceMs: number): Promise<void> {
+    this.#acceptor.drain();
+    this.#network.unlisten(this.#listener);
+    await this.#acceptor.waitForIdle(graceMs);
+    this.#acceptor.cancelAll();
+    await this.#acceptor.waitForIdle(graceMs);
+    this.#network.closeConnectionsOf(this.#listener);
+  }
+}
+
+/** A simulated process on the network. */
+interface MemoryProcess {
+  readonly host: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Opens channels in memory. Every channel has a connection of its own. */
+class MemoryConnector implements RpcConnector {
+  readonly #network: MemoryRpcNetwork;
+  readonly #process: MemoryProcess;
+  readonly #open = new Set<Dialler>();
+
+  constructor(network: MemoryRpcNetwork, process: MemoryProcess) {
+    this.#network = network;
+    this.#process = process;
+  }
+
+  /** The address of each open channel, whether or not it is connected. */
+  get openAddresses(): string[] {
+    return Array.from(this.#open, ({ address }) => address);
+  }
+
+  connect(address: string, purpose: string): RpcChannel {
+    const { clock, logger } = this.#process;
+    const dialler = new Dialler(this.#network, this.#process, address);
+    this.#open.add(dialler);
+    return new CallChannel({
+      address,
+      clock,
+      errorSink: { logger: logger.with({ address, purpose }) },
+      open: (call, listener) => new DialledCall(dialler, call, listener),
+      closeConnection: () => {
+        this.#open.delete(dialler);
+        dialler.close();
+        return Promise.resolve();
+      },
+    });
+  }
+}
+
+type OnConnection = (connection: MemoryConnection | undefined) => void;
+
+/** Maintains one connection to an address, reconnecting on demand. */
+class Dialler {
+  readonly #network: MemoryRpcNetwork;
+  readonly #process: MemoryProcess;
+  readonly address: string;
+  #connection: MemoryConnection | undefined;
+  #waiting: OnConnection[] = [];
+
+  constructor(network: MemoryRpcNetwork, process: MemoryProcess, address: string) {
+    this.#network = network;
+    this.#process = process;
+    this.address = address;
+  }
+
+  get clock(): Clock {
+    return this.#process.clock;
+  }
+
+  /** The connection, if it is up. */
+  current(): MemoryConnection | undefined {
+    return this.#connection?.client.isOpen === true ? this.#connection : undefined;
+  }
+
+  dial(onConnection: OnConnection): void {
+    this.#waiting.push(onConnection);
+    if (this.#waiting.length > 1) return;
+    this.#network.connect(this.#process, this.address, (connection) => {
+      this.#connection = connection;
+      const waiting = this.#waiting;
+      this.#waiting = [];
+      for (const callback of waiting) callback(connection);
+    });
+  }
+
+  close(): void {
+    this.#connection?.client.close();
+    if (this.#waiting.length > 0) this.#waiting.push((late) => late?.client.close());
+  }
+}
+
+/** Buffers a call's operations until its connection is up. */
+class DialledCall implements ClientTransport {
+  readonly canCoalesce = true;
+  readonly #clock: Clock;
+  readonly #listener: ClientTransportListener;
+  #call: MemoryClientCall | undefined;
+  #pending: ((call: MemoryClientCall) => void)[] = [];
+  #hasFailed = false;
+
+  constructor(dialler: Dialler, call: OutgoingCall, listener: ClientTransportListener) {
+    this.#clock = dialler.clock;
+    this.#listener = listener;
+    const start = (connection: MemoryConnection | undefined) => {
+      if (this.#hasFailed) return;
+      if (connection === undefined) this.#fail({ code: 14, message: 'connection refused' });
+      else this.#start(new MemoryClientCall(connection, call, listener, connection.accept));
+    };
+    const connection = dialler.current();
+    if (connection === undefined) dialler.dial(start);
+    else start(connection);
+  }
+
+  write(batch: readonly RpcBytes[], done: () => void): void {
+    this.#whenConnected((call) => call.write(batch, done));
+  }
+
+  read(): void {
+    this.#whenConnected((call) => call.read());
+  }
+
+  halfClose(): void {
+    this.#whenConnected((call) => call.halfClose());
+  }
+
+  cancel(status: RpcStatus): void {
+    if (this.#call === undefined) this.#fail(status);
+    else this.#call.cancel(status);
+  }
+
+  #start(call: MemoryClientCall): void {
+    this.#call = call;
+    const pending = this.#pending;
+    this.#pending = [];
+    for (const run of pending) run(call);
+  }
+
+  #whenConnected(run: (call: MemoryClientCall) => void): void {
+    if (this.#call === undefined) this.#pending.push(run);
+    else run(this.#call);
+  }
+
+  #fail(status: RpcStatus): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.#clock.soon(() => this.#listener.onStatus(status, false));
+  }
+}

@@ -1,8 +1,7 @@
 /**
- * The directories of an in-memory disk. As with files there are two images: the entries that
- * processes see and the entries that are certainly on the platter. A create, rename or remove is
- * durable once every directory it touches was synced after it; until then a power loss undoes any
- * subset of them. A rename is atomic either way.
+ * The directories of a MemoryDisk. Each has visible entries and durable entries. A create, rename
+ * or remove becomes durable once every directory that it touches is synced. Until then, a power
+ * loss can undo any subset of the changes. A rename is always atomic.
  */
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { CrashMode, MemoryFile } from './memory-file.ts';
@@ -16,7 +15,7 @@ export interface MemoryDirectory {
   readonly synced: Map<string, TreeNode>;
 }
 
-/** A place in the tree: the directory that holds, or may hold, the name. */
+/** A name within a directory. It need not exist. */
 export interface TreeEntry {
   readonly directory: MemoryDirectory;
   readonly name: string;
@@ -47,7 +46,7 @@ export class DirectoryTree {
     this.#change({ link: to, unlink: from, node, unsynced });
   }
 
-  /** Makes the changes in a directory durable, as far as it alone decides. */
+  /** Makes durable the changes that were waiting only for this directory. */
   sync(directory: MemoryDirectory): void {
     this.#changes = this.#changes.filter((change) => {
       change.unsynced.delete(directory);
@@ -57,7 +56,7 @@ export class DirectoryTree {
     });
   }
 
-  /** The power is lost: some unsynced changes happened and some did not. */
+  /** Simulates a power loss. `mode` decides which unsynced changes survive. */
   crash(random: Random, mode: CrashMode): void {
     const kept = mode === 'prefix' ? random.below(this.#changes.length + 1) : 0;
     for (const [index, change] of this.#changes.entries()) {
@@ -102,12 +101,12 @@ export function makeDirectory(): MemoryDirectory {
   return { kind: 'directory', modifiedMs: 0, entries: new Map(), synced: new Map() };
 }
 
-/** A path's names; paths are absolute and plain. */
+/** Splits an absolute, normalized path into its components. */
 export function pathNames(path: string): string[] {
   return path.split('/').filter((name) => name !== '');
 }
 
-/** What is at a path in the visible tree. */
+/** Looks up a path in the visible tree. */
 export function findNode(root: MemoryDirectory, path: string): TreeNode | undefined {
   let node: TreeNode | undefined = root;
   for (const name of pathNames(path)) {
@@ -120,7 +119,7 @@ export function findNode(root: MemoryDirectory, path: string): TreeNode | undefi
 function apply(change: EntryChange, image: 'entries' | 'synced'): void {
   const { link, unlink, node } = change;
   if (link !== undefined) link.directory[image].set(link.name, node);
-  // With an earlier change lost, the name may stand for another node by now: leave that one alone.
+  // If an earlier change was lost, the name may refer to another node, which must stay.
   if (unlink !== undefined && unlink.directory[image].get(unlink.name) === node) {
     unlink.directory[image].delete(unlink.name);
   }

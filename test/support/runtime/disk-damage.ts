@@ -1,6 +1,6 @@
 /**
- * Damage done to an in-memory disk from below, while no process looks or while one does: what bit
- * rot, lost writes and restored backups leave behind. It hits the visible and the durable image.
+ * Corrupts files on a MemoryDisk, as bit rot, lost writes or a restored backup would. Both the
+ * visible and the durable content change, whether or not a process is running.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { MemoryDisk } from './memory-disk.ts';
@@ -14,7 +14,6 @@ export function flipBit(disk: MemoryDisk, path: string, bit: number): void {
   disk.replaceContent(path, content);
 }
 
-/** Cuts the file. */
 export function truncateFile(disk: MemoryDisk, path: string, bytes: number): void {
   disk.replaceContent(path, disk.file(path).content().subarray(0, bytes));
 }
@@ -24,7 +23,7 @@ export function zeroRange(disk: MemoryDisk, path: string, from: number, to: numb
   disk.replaceContent(path, disk.file(path).content().fill(0, from, to));
 }
 
-/** Remembers a range; the returned function puts the old bytes back: a lost or misplaced write. */
+/** Saves a range and returns a function that restores it, to simulate a lost write. */
 export function rememberRange(
   disk: MemoryDisk,
   path: string,

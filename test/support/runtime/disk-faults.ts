@@ -1,6 +1,6 @@
 /**
- * Faults of an in-memory disk or key-value storage: rules of a predicate, which chooses operations,
- * and an effect.
+ * Fault injection for in-memory disks and key-value stores. A rule pairs a predicate, which selects
+ * operations, with an effect.
  *
  *     disk.faults.add(allOf(onOperation('sync'), onPath(/\.log$/), nth(3)), failWith('EIO'));
  */
@@ -32,15 +32,17 @@ export interface FileOperation {
   readonly position?: number;
 }
 
-/** Chooses operations. It is asked once for each operation, in order, so it may count. */
+/** Selects operations. Called once per operation, in order, so it can keep a count. */
 export type FaultPredicate = (operation: FileOperation) => boolean;
 
 /**
- * `fail`: rejects with the errno and does nothing. `short`: a read or write handles at most `bytes`.
- * `slow`: takes so many milliseconds more of the process's clock. `hang`: waits until the rule is
- * removed. `skip`: reports success and does nothing, as a disk that lies.
+ * - `fail`: rejects with `errno` and has no effect.
+ * - `short`: a read or write transfers at most `bytes`.
+ * - `slow`: adds `ms` of latency on the process's clock.
+ * - `hang`: blocks until the rule is removed.
+ * - `skip`: reports success but has no effect, like a disk that lies about flushing.
  */
-export type FaultEffect =
+type FaultEffect =
   | { readonly kind: 'fail'; readonly errno: string }
   | { readonly kind: 'short'; readonly bytes: number }
   | { readonly kind: 'slow'; readonly ms: number }
@@ -50,7 +52,7 @@ export type FaultEffect =
 export interface FaultRule {
   /** How many operations the rule has hit. */
   readonly hitCount: number;
-  /** Ends the fault; operations that hang because of it go on. */
+  /** Removes the rule and resumes the operations that it blocked. */
   remove(): void;
 }
 
@@ -62,12 +64,12 @@ interface ActiveRule {
   hitCount: number;
 }
 
-/** What the rules that hit one operation come to. */
+/** The combined effect of all rules that match an operation. */
 export interface CombinedFault {
   readonly waitFor: readonly Promise<void>[];
   readonly delayMs: number;
   readonly errno: string | undefined;
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   readonly isSkipped: boolean;
 }
 
@@ -75,7 +77,7 @@ const noFault: CombinedFault = {
   waitFor: [],
   delayMs: 0,
   errno: undefined,
-  bytesMax: Number.POSITIVE_INFINITY,
+  maxBytes: Number.POSITIVE_INFINITY,
   isSkipped: false,
 };
 
@@ -110,7 +112,7 @@ export class DiskFaults {
     this.#rules.clear();
   }
 
-  /** Asks every rule about an operation that is about to begin. */
+  /** Evaluates every rule for an operation that is about to start. */
   match(operation: FileOperation): CombinedFault {
     let fault = noFault;
     for (const rule of this.#rules) {
@@ -127,7 +129,7 @@ function combine(fault: CombinedFault, { effect, released }: ActiveRule): Combin
     case 'fail':
       return { ...fault, errno: fault.errno ?? effect.errno };
     case 'short':
-      return { ...fault, bytesMax: Math.min(fault.bytesMax, effect.bytes) };
+      return { ...fault, maxBytes: Math.min(fault.maxBytes, effect.bytes) };
     case 'slow':
       return { ...fault, delayMs: fault.delayMs + effect.ms };
     case 'hang':
@@ -148,18 +150,20 @@ export function onOperation(...kinds: readonly FileOperationKind[]): FaultPredic
   return (operation) => kinds.includes(operation.kind);
 }
 
-/** Every operation on a path that the pattern finds. */
+/** Every operation whose path matches the pattern. */
 export function onPath(pattern: RegExp): FaultPredicate {
   return (operation) => operation.path.search(pattern) >= 0;
 }
 
-/** The `count`th operation it is asked about, from 1, and none else. */
+/** Matches only the `count`th operation that it sees, counting from 1. */
 export function nth(count: number): FaultPredicate {
-  let asked = 0;
-  return () => ++asked === count;
+  let seen = 0;
+  return () => ++seen === count;
 }
 
-/** Asks from left to right and stops at the first no: a `nth` at the end counts what came so far. */
+/**
+ * Short-circuits from left to right, so a final `nth` counts only operations that match the rest.
+ */
 export function allOf(...predicates: readonly FaultPredicate[]): FaultPredicate {
   return (operation) => predicates.every((predicate) => predicate(operation));
 }

@@ -3,7 +3,7 @@
  * that the same calls give the same trace.
  */
 export interface QueuedEvent {
-  /** Virtual microseconds, whole. */
+  /** An integer number of virtual microseconds. */
   readonly at: number;
   /** Order of scheduling among events of the same time; never reused. */
   readonly sequence: number;
@@ -28,7 +28,7 @@ export class EventQueue<Event extends QueuedEvent> {
     while (index > 0) {
       const parentIndex = (index - 1) >> 1;
       const parent = heap[parentIndex];
-      if (parent === undefined || before(parent, event)) break;
+      if (parent === undefined || isBefore(parent, event)) break;
       heap[index] = parent;
       index = parentIndex;
     }
@@ -44,7 +44,7 @@ export class EventQueue<Event extends QueuedEvent> {
     return first;
   }
 
-  /** Drops the events that `keep` refuses: what keeps cancelled timers from filling the queue. */
+  /** Drops the events for which `keep` returns false, such as cancelled timers. */
   prune(keep: (event: Event) => boolean): void {
     const kept = this.#heap.filter((event) => keep(event));
     this.#heap.length = 0;
@@ -60,11 +60,11 @@ export class EventQueue<Event extends QueuedEvent> {
       let child = heap[childIndex];
       if (child === undefined) break;
       const right = heap[childIndex + 1];
-      if (right !== undefined && before(right, child)) {
+      if (right !== undefined && isBefore(right, child)) {
         child = right;
         childIndex++;
       }
-      if (before(event, child)) break;
+      if (isBefore(event, child)) break;
       heap[index] = child;
       index = childIndex;
     }
@@ -72,6 +72,6 @@ export class EventQueue<Event extends QueuedEvent> {
   }
 }
 
-function before(one: QueuedEvent, other: QueuedEvent): boolean {
-  return one.at < other.at || (one.at === other.at && one.sequence < other.sequence);
+function isBefore(a: QueuedEvent, b: QueuedEvent): boolean {
+  return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
 }

@@ -1,18 +1,30 @@
 import { describe, expect, test } from 'vitest';
+import { writeAll } from '../../../proto/runtime/file-system.ts';
 import {
   contentOf,
   errnoOf,
   fileSystemConformance,
   put,
 } from '../../proto/runtime/file-system.conformance.ts';
-import { diskWith } from './disk-with.ts';
+import { flipBit, rememberRange, truncateFile, zeroRange } from './disk-damage.ts';
+import {
+  allOf,
+  failWith,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+  shortTo,
+  skip,
+  slowBy,
+} from './disk-faults.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 const random = new SeededRandom(3);
 
-describe('the memory file system is a FileSystem', () => {
+describe('MemoryFileSystem', () => {
   fileSystemConformance(async () => {
     const fileSystem = new MemoryDisk().mount();
     await fileSystem.makeDirectory('/data');
@@ -20,18 +32,18 @@ describe('the memory file system is a FileSystem', () => {
   });
 });
 
-describe('the memory file system with latency is a FileSystem', () => {
+describe('MemoryFileSystem with latency', () => {
   fileSystemConformance(async () => {
     const disk = new MemoryDisk();
     disk.latency = () => 0.01;
-    const fileSystem = disk.mount({ ...realTurns, wall: () => 0 });
+    const fileSystem = disk.mount({ ...tickClock, wall: () => 0 });
     await fileSystem.makeDirectory('/data');
     return { fileSystem, root: '/data' };
   });
 });
 
-/** A clock without time: each wait is one turn of the real event loop. */
-const realTurns = {
+/** A clock on which every wait takes one tick of the real event loop. */
+const tickClock = {
   now: () => 0,
   after: (_ms: number, callback: () => void) => {
     const immediate = setImmediate(callback);
@@ -42,8 +54,8 @@ const realTurns = {
   },
 };
 
-describe('a power loss', () => {
-  test('keeps what was synced, bytes and directory entry', async () => {
+describe('MemoryDisk power loss', () => {
+  test('keeps synced bytes and directory entries', async () => {
     for (let seed = 0; seed < 50; seed++) {
       const { disk, file } = await diskWith('durable');
       await file.write([Buffer.from('unsynced')], 7);
@@ -89,7 +101,7 @@ describe('a power loss', () => {
     expect(lengths).toEqual(new Set([0, 512, 1024, 1536, 2048, 2560, 3072, 3584, 4096]));
   });
 
-  test('in drop mode leaves exactly what was synced and in keep mode all', async () => {
+  test('discards all unsynced changes in drop mode and none in keep mode', async () => {
     for (const [mode, expected] of [
       ['drop', 'durable'],
       ['keep', 'dur'],
@@ -148,7 +160,7 @@ describe('a power loss', () => {
     expect(await contentOf(disk.mount(), '/e/a')).toBe('text');
   });
 
-  test('ends every handle, mount and lock of the dead process', async () => {
+  test('invalidates the handles, mounts and locks of the dead process', async () => {
     const { disk, fs, file } = await diskWith('text');
     expect(await fs.lock('/d/lock')).toBeDefined();
     disk.crash(random);
@@ -157,7 +169,7 @@ describe('a power loss', () => {
     expect(await disk.mount().lock('/d/lock')).toBeDefined();
   });
 
-  test('a sync covers what was written before it began and not what came meanwhile', async () => {
+  test('can lose a write that was made while a sync was in flight', async () => {
     const time = new VirtualTime();
     const disk = new MemoryDisk();
     const fs = disk.mount(time.clockFor('1'));
@@ -172,7 +184,7 @@ describe('a power loss', () => {
     expect(await contentOf(disk.mount(), '/a')).toBe('before');
   });
 
-  test('a write in flight may be found done', async () => {
+  test('can persist a write that was still in flight', async () => {
     const time = new VirtualTime();
     const { disk } = await diskWith('');
     const fs = disk.mount(time.clockFor('1'));
@@ -198,8 +210,8 @@ describe('a power loss', () => {
   });
 });
 
-describe('a killed process', () => {
-  test('leaves everything that was written', async () => {
+describe('MemoryDisk process kill', () => {
+  test('keeps unsynced writes', async () => {
     const { disk, fs, file } = await diskWith('durable');
     await file.write([Buffer.from('unsynced')], 7);
     await put(fs, '/d/new', 'new');
@@ -209,3 +221,131 @@ describe('a killed process', () => {
     expect(await contentOf(disk.mount(), '/d/new')).toBe('new');
   });
 });
+
+describe('disk faults', () => {
+  test('affect only matching operations, until the rule is removed', async () => {
+    const { disk, fs, file } = await diskWith('text');
+    const rule = disk.faults.add(
+      allOf(onOperation('write'), onPath(/\/a$/), nth(2)),
+      failWith('EIO'),
+    );
+    await put(fs, '/d/b', 'other paths do not count');
+    expect(await file.write([Buffer.from('1')], 0)).toBe(1);
+    expect(await errnoOf(file.write([Buffer.from('2')], 0))).toBe('EIO');
+    expect(await file.write([Buffer.from('3')], 0)).toBe(1);
+    expect(rule.hitCount).toBe(1);
+    expect(await contentOf(fs, '/d/a')).toBe('3ext');
+    const full = disk.faults.add(onOperation('open'), failWith('EMFILE'));
+    expect(await errnoOf(fs.open('/d/a', 'read'))).toBe('EMFILE');
+    full.remove();
+    expect(await contentOf(fs, '/d/a')).toBe('3ext');
+  });
+
+  test('a short write resolves without an error, and writeAll writes the rest', async () => {
+    const { disk, fs, file } = await diskWith('');
+    disk.faults.add(onOperation('write'), shortTo(3));
+    expect(await file.write([Buffer.from('ab'), Buffer.from('cdef')], 0)).toBe(3);
+    await writeAll(file, [Buffer.from('0123'), Buffer.from('456789')], 0);
+    disk.faults.clear();
+    expect(await contentOf(fs, '/d/a')).toBe('0123456789');
+  });
+
+  test('slow operations take virtual time, hung ones wait for the fault to end', async () => {
+    const time = new VirtualTime();
+    const { disk } = await diskWith('text');
+    const clock = time.clockFor('1');
+    const fs = disk.mount(clock);
+    const file = await fs.open('/d/a', 'write');
+    disk.faults.add(allOf(onOperation('sync'), nth(1)), slowBy(250));
+    await time.complete(file.sync(), 1000);
+    expect(time.now()).toBe(250);
+    const hung = disk.faults.add(onOperation('sync'), hang);
+    let isSynced = false;
+    void file.sync().then(() => {
+      isSynced = true;
+    });
+    await time.advance(60_000);
+    expect(isSynced).toBe(false);
+    hung.remove();
+    await time.settle();
+    expect(isSynced).toBe(true);
+  });
+
+  test('after a failed sync the bytes stay visible and no later sync makes them durable', async () => {
+    const { disk, fs, file } = await diskWith('durable');
+    await file.write([Buffer.from('LOST!!!')], 0);
+    disk.faults.add(allOf(onOperation('sync'), nth(1)), failWith('EIO'));
+    expect(await errnoOf(file.sync())).toBe('EIO');
+    expect(await contentOf(fs, '/d/a')).toBe('LOST!!!');
+    await file.sync();
+    await file.write([Buffer.from(' and more')], 7);
+    await file.sync();
+    disk.crash(random, 'drop');
+    expect(await contentOf(disk.mount(), '/d/a')).toBe('durable and more');
+  });
+
+  test('a skipped sync reports success but persists nothing', async () => {
+    const { disk, file } = await diskWith('durable');
+    disk.faults.add(onOperation('sync', 'sync-directory'), skip);
+    await file.write([Buffer.from('LOST!!!')], 0);
+    await file.sync();
+    disk.crash(random, 'drop');
+    expect(await contentOf(disk.mount(), '/d/a')).toBe('durable');
+  });
+
+  test('a full disk causes a short write and then ENOSPC, until space is freed', async () => {
+    const { disk, fs, file } = await diskWith('0123');
+    await put(fs, '/d/other', '456789');
+    disk.capacityBytes = 15;
+    expect(await fs.freeBytes('/d')).toBe(5);
+    expect(await file.write([Buffer.from('abcdefgh')], 4)).toBe(5);
+    expect(await errnoOf(file.write([Buffer.from('f')], 9))).toBe('ENOSPC');
+    expect(await file.write([Buffer.from('in place')], 0)).toBe(8);
+    expect(await errnoOf(file.truncate(100))).toBe('ENOSPC');
+    await fs.remove('/d/other');
+    expect(await fs.freeBytes('/d')).toBe(6);
+    await file.truncate(1);
+    expect(await fs.freeBytes('/d')).toBe(14);
+    disk.crash(random, 'drop');
+    expect(await disk.mount().freeBytes('/d')).toBe(11);
+  });
+
+  test('operations are counted', async () => {
+    const { disk, file } = await diskWith('');
+    const before = disk.countOf('sync');
+    await file.sync();
+    expect(disk.countOf('sync')).toBe(before + 1);
+  });
+});
+
+describe('disk damage', () => {
+  test('corruption is visible to a running process and survives a power loss', async () => {
+    const disk = new MemoryDisk();
+    const fs = disk.mount();
+    await put(fs, '/a', 'abcdefgh');
+    await fs.syncDirectory('/');
+    const restore = rememberRange(disk, '/a', 2, 4);
+    flipBit(disk, '/a', 0);
+    expect(await contentOf(fs, '/a')).toBe('`bcdefgh');
+    zeroRange(disk, '/a', 1, 3);
+    truncateFile(disk, '/a', 5);
+    expect(await contentOf(fs, '/a')).toBe('`\0\0de');
+    restore();
+    disk.crash(new SeededRandom(1), 'drop');
+    expect(await contentOf(disk.mount(), '/a')).toBe('`\0cde');
+    expect(disk.usedBytes).toBe(5);
+  });
+});
+
+/** A disk with one durable file `/d/a` of the given text. */
+async function diskWith(text: string) {
+  const disk = new MemoryDisk();
+  const fs = disk.mount();
+  await fs.makeDirectory('/d');
+  await fs.syncDirectory('/');
+  const file = await fs.open('/d/a', 'create');
+  await writeAll(file, [Buffer.from(text)], 0);
+  await file.sync();
+  await fs.syncDirectory('/d');
+  return { disk, fs, file };
+}

@@ -1,15 +1,17 @@
 /**
- * One file of an in-memory disk, with two images: what processes read (the page cache) and what is
- * certainly on the platter. In between lie the unsynced changes in the order they were made; a power
- * loss keeps, drops or tears each of them.
+ * A file on a MemoryDisk. It has visible content (the page cache), durable content, and an ordered
+ * list of the unsynced changes between them. A power loss keeps, drops or tears each change.
  */
 import type { Random } from '../../../proto/runtime/random.ts';
-import { GrowableBytes } from './growable-bytes.ts';
 
 /**
- * What a power loss does to unsynced changes. `drop`: all are lost. `keep`: none is. `prefix`: the
- * disk wrote them in order up to some point, the last one torn. `random`: each is kept, dropped or
- * torn by sectors on its own, and the file may have its later length with zeros in it.
+ * What a power loss does to unsynced changes:
+ *
+ * - `drop`: all are lost.
+ * - `keep`: all survive.
+ * - `prefix`: they survive in order up to a random point, where one is torn.
+ * - `random`: each is independently kept, dropped or torn by sector. The file may also keep its new
+ *   length, filled with zeros.
  */
 export type CrashMode = 'drop' | 'keep' | 'prefix' | 'random';
 
@@ -19,11 +21,11 @@ interface UnsyncedChange {
   /** Where the bytes go, or the length after a resize. */
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** A failed fsync covered it: later fsyncs pass over it although they resolve (fsyncgate). */
-  isUndefined: boolean;
+  /** A failed fsync covered this change. Later fsyncs succeed without writing it ("fsyncgate"). */
+  isAbandoned: boolean;
 }
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 /** Unsynced bytes of one file beyond which the kernel writes the oldest back by itself. */
 const writebackBytes = 64 * 1024 * 1024;
 
@@ -46,7 +48,7 @@ export class MemoryFile {
     return this.#unsyncedBytes;
   }
 
-  /** Changes up to this number were made so far: what a sync that starts at this moment covers. */
+  /** The sequence number of the latest change. A sync that starts now covers changes up to it. */
   get sequence(): number {
     return this.#sequence;
   }
@@ -55,67 +57,70 @@ export class MemoryFile {
     return this.#visible.read(target, position);
   }
 
-  /** `bytes` becomes the file's own and must not change any more. */
+  /** Takes ownership of `bytes`. */
   write(bytes: Uint8Array, position: number): void {
     this.#visible.write(bytes, position);
-    this.#remember('write', bytes, position);
+    this.#recordChange('write', bytes, position);
   }
 
   resize(length: number): void {
     this.#visible.resize(length);
-    this.#remember('resize', nothing, length);
+    this.#recordChange('resize', emptyBytes, length);
   }
 
-  /** Makes the changes up to a sequence durable, except those that a failed sync has given up: they are lost now. */
+  /** Makes changes up to `upTo` durable, and discards those that a failed sync abandoned. */
   sync(upTo: number): void {
     const rest: UnsyncedChange[] = [];
     for (const change of this.#unsynced) {
       if (change.sequence > upTo) rest.push(change);
-      else if (change.isUndefined) this.#unsyncedBytes -= change.bytes.length;
-      else this.#harden(change);
+      else if (change.isAbandoned) this.#unsyncedBytes -= change.bytes.length;
+      else this.#persist(change);
     }
     this.#unsynced = rest;
   }
 
-  /** A sync failed: the bytes it covered stay visible, and no later sync writes them. A length is the file system's. */
-  giveUp(upTo: number): void {
+  /**
+   * Records a failed sync. The writes that it covered stay visible, but no later sync persists
+   * them. Resizes are file-system metadata and are unaffected.
+   */
+  failSync(upTo: number): void {
     for (const change of this.#unsynced) {
-      if (change.sequence <= upTo && change.kind === 'write') change.isUndefined = true;
+      if (change.sequence <= upTo && change.kind === 'write') change.isAbandoned = true;
     }
   }
 
-  /** The power is lost: leaves one image of those that the contract allows. */
+  /** Simulates a power loss. */
   crash(random: Random, mode: CrashMode): void {
-    const later = this.#visible.length;
+    const visibleLength = this.#visible.length;
     const sector = random.below(2) === 0 ? 512 : 4096;
     const kept = mode === 'prefix' ? random.below(this.#unsynced.length + 1) : 0;
     for (const [index, change] of this.#unsynced.entries()) {
       if (mode === 'keep' || (mode === 'prefix' && index < kept)) apply(this.#synced, change);
       else if (mode === 'prefix' && index === kept) tearTail(this.#synced, change, sector, random);
-      else if (mode === 'random') applyByChance(this.#synced, change, sector, random);
+      else if (mode === 'random') applyRandomly(this.#synced, change, sector, random);
     }
-    if (mode === 'random' && later > this.#synced.length && random.below(4) === 0) {
-      this.#synced.resize(later); // The length was journalled and the bytes were not.
+    if (mode === 'random' && visibleLength > this.#synced.length && random.below(4) === 0) {
+      this.#synced.resize(visibleLength); // The length was journalled and the bytes were not.
     }
-    this.#restart(this.#synced.copy());
+    this.#reset(this.#synced.copy());
   }
 
-  /** What processes read. */
+  /** The visible content. */
   content(): Buffer {
     return this.#visible.copy();
   }
 
-  /** What is there after a power loss at the least. */
+  /** The durable content. */
   syncedContent(): Buffer {
     return this.#synced.copy();
   }
 
-  /** Damage from below: both images become these bytes, and nothing is unsynced. */
+  /** Overwrites both the visible and the durable content, and discards unsynced changes. */
   replace(content: Uint8Array): void {
-    this.#restart(content);
+    this.#reset(content);
   }
 
-  #restart(content: Uint8Array): void {
+  #reset(content: Uint8Array): void {
     this.#unsynced = [];
     this.#unsyncedBytes = 0;
     this.#synced = new GrowableBytes();
@@ -124,18 +129,18 @@ export class MemoryFile {
     this.#visible.write(content, 0);
   }
 
-  #remember(kind: UnsyncedChange['kind'], bytes: Uint8Array, position: number): void {
+  #recordChange(kind: UnsyncedChange['kind'], bytes: Uint8Array, position: number): void {
     this.#sequence++;
-    this.#unsynced.push({ sequence: this.#sequence, kind, position, bytes, isUndefined: false });
+    this.#unsynced.push({ sequence: this.#sequence, kind, position, bytes, isAbandoned: false });
     this.#unsyncedBytes += bytes.length;
     while (this.#unsyncedBytes > writebackBytes) {
       const oldest = this.#unsynced.shift();
       if (oldest === undefined) break;
-      this.#harden(oldest);
+      this.#persist(oldest);
     }
   }
 
-  #harden(change: UnsyncedChange): void {
+  #persist(change: UnsyncedChange): void {
     apply(this.#synced, change);
     this.#unsyncedBytes -= change.bytes.length;
   }
@@ -159,7 +164,7 @@ function tearTail(
   if (end > 0) image.write(change.bytes.subarray(0, end), change.position);
 }
 
-function applyByChance(
+function applyRandomly(
   image: GrowableBytes,
   change: UnsyncedChange,
   sector: number,
@@ -184,5 +189,52 @@ function tearSectors(
     const bytes = change.bytes.subarray(from, to);
     if (random.below(2) === 0) image.write(bytes, change.position + from);
     from = to;
+  }
+}
+
+/**
+ * The content of an in-memory file. Invariant: the buffer is zero from `length` on, so a write past
+ * the end leaves a hole of zeros, as in a real file.
+ */
+class GrowableBytes {
+  #buffer: Buffer = Buffer.alloc(0);
+  #length = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Copies bytes from `position` into `target` and returns the count. */
+  read(target: Uint8Array, position: number): number {
+    if (position >= this.#length) return 0;
+    const end = Math.min(this.#length, position + target.length);
+    target.set(this.#buffer.subarray(position, end));
+    return end - position;
+  }
+
+  write(bytes: Uint8Array, position: number): void {
+    const end = position + bytes.length;
+    this.#reserve(end);
+    this.#buffer.set(bytes, position);
+    this.#length = Math.max(this.#length, end);
+  }
+
+  /** Truncates, or extends with zeros. */
+  resize(length: number): void {
+    this.#reserve(length);
+    if (length < this.#length) this.#buffer.fill(0, length, this.#length);
+    this.#length = length;
+  }
+
+  /** A copy that later writes do not change. */
+  copy(): Buffer {
+    return Buffer.from(this.#buffer.subarray(0, this.#length));
+  }
+
+  #reserve(length: number): void {
+    if (length <= this.#buffer.length) return;
+    const grown = Buffer.alloc(Math.max(length, this.#buffer.length * 2, 256));
+    grown.set(this.#buffer.subarray(0, this.#length));
+    this.#buffer = grown;
   }
 }

@@ -11,7 +11,7 @@ import { SeededRandom } from './seeded-random.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 describe.each(['commit', 'flush'] as const)(
-  'the memory store, visible at %s, is a KeyValueStore',
+  'MemoryKeyValueStorage with visibility at %s',
   (visibility) => {
     keyValueConformance(async () => {
       const storage = new MemoryKeyValueStorage();
@@ -40,7 +40,7 @@ async function slowStore(visibility: 'commit' | 'flush') {
   return { time, storage, store };
 }
 
-describe('a power loss', () => {
+describe('MemoryKeyValueStorage power loss', () => {
   test('keeps resolved commits of a synced store and some prefix of the others', async () => {
     const outcomes = new Set<string>();
     for (let seed = 0; seed < 60; seed++) {
@@ -80,8 +80,8 @@ describe('a power loss', () => {
   });
 });
 
-describe('visibility', () => {
-  test('at commit shows a value before it is durable, at flush only afterwards', async () => {
+describe('MemoryKeyValueStorage visibility', () => {
+  test('shows a value before it is durable only in commit mode', async () => {
     for (const visibility of ['commit', 'flush'] as const) {
       const { time, storage, store } = await slowStore(visibility);
       const commit = store.commit([putOf('a', '1')]);
@@ -95,8 +95,8 @@ describe('visibility', () => {
   });
 });
 
-describe('faults', () => {
-  test('a failed commit rejects and so does every later one, for good', async () => {
+describe('MemoryKeyValueStorage faults', () => {
+  test('rejects all commits after one has failed', async () => {
     const storage = new MemoryKeyValueStorage();
     const store = await storage.mount().open('/meta', synced);
     storage.faults.add(allOf(onOperation('commit'), onPath(/meta/), nth(2)), failWith('EIO'));
@@ -122,7 +122,7 @@ describe('faults', () => {
     expect(order).toEqual(['a', 'b']);
   });
 
-  test('a disk that lies resolves and forgets', async () => {
+  test('a skipped commit resolves but is lost in a crash', async () => {
     const storage = new MemoryKeyValueStorage();
     const store = await storage.mount().open('/meta', synced);
     storage.faults.add(onOperation('commit'), skip);

@@ -1,10 +1,10 @@
 /**
- * Key-value stores in memory, with what is durable kept apart from what is visible. As with
- * MemoryDisk the storage outlives the processes that mount it.
+ * In-memory key-value stores that track durable and visible state separately. Like a MemoryDisk,
+ * the storage outlives the processes that mount it.
  *
- * A commit of a `synced` store is durable exactly when its promise has resolved; a crash keeps some
- * prefix of those still in flight. An `unsynced` store may lose any suffix and, worse, single entries:
- * whoever reads it after an unclean stop instead of wiping it is meant to fail.
+ * A commit to a `synced` store is durable once its promise resolves, and a crash keeps a prefix of
+ * the in-flight commits. An `unsynced` store can also lose individual entries, which exposes code
+ * that reads it after an unclean shutdown instead of wiping it.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
@@ -20,13 +20,12 @@ import {
 } from '../../../proto/runtime/key-value.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import { DiskFaults } from './disk-faults.ts';
-import { SortedTables } from './sorted-tables.ts';
 
 /**
- * When reads see a commit; the port allows both. `commit`: at once, before it is durable, as LMDB
- * with overlapping syncs does. `flush`: with the resolved promise and not before.
+ * When reads see a commit; the port allows both. With `commit`, they see it immediately, as in LMDB
+ * with overlapping syncs. With `flush`, they see it only once it is durable.
  */
-export type CommitVisibility = 'commit' | 'flush';
+type CommitVisibility = 'commit' | 'flush';
 
 /** One store on the storage, across the processes that open it. */
 interface StoredTables {
@@ -39,7 +38,7 @@ interface StoredTables {
 export class MemoryKeyValueStorage {
   readonly faults = new DiskFaults();
   visibility: CommitVisibility = 'commit';
-  /** Milliseconds of one flush; 0 is "at once". Needs a mount with a clock. */
+  /** The latency of a flush. A non-zero value needs a mount with a clock. */
   flushMs = 0;
   readonly #stores = new Map<string, StoredTables>();
   readonly #open = new Set<MemoryKeyValueStore>();
@@ -66,7 +65,7 @@ export class MemoryKeyValueStorage {
     };
   }
 
-  /** What is durable now, for another machine or a later time. */
+  /** Copies the durable state, like a backup. */
   copy(): MemoryKeyValueStorage {
     const copy = new MemoryKeyValueStorage();
     for (const [directory, { durable, durability }] of this.#stores)
@@ -111,7 +110,8 @@ export class MemoryKeyValueStorage {
       stored = { durable: new SortedTables([]), durability: options.durability, unflushed: [] };
       this.#stores.set(directory, stored);
     }
-    // What a killed process left in the page cache of an unsynced store is still there to be lost.
+    // Unflushed commits to an unsynced store are still visible, and a later crash can still lose
+    // them.
     const visible = stored.durable.copy();
     for (const changes of stored.unflushed) visible.apply(changes);
     for (const tables of [stored.durable, visible]) tables.addTables(options.tables);
@@ -150,7 +150,7 @@ class MemoryKeyValueStore implements KeyValueStore {
     this.#visible = tables.visible;
   }
 
-  /** The process is dead: nothing works any more, and what is in flight stays so. */
+  /** Marks the owning process as dead. In-flight commits never complete successfully. */
   end(): void {
     this.#state = 'dead';
   }
@@ -206,7 +206,7 @@ class MemoryKeyValueStore implements KeyValueStore {
   }
 
   #makeDurable(changes: readonly KeyValueChange[]): void {
-    // Everything before it goes with it: commits become durable in order.
+    // Commits become durable in order, so flush the earlier ones too.
     const index = this.#stored.unflushed.indexOf(changes);
     for (const flushed of this.#stored.unflushed.splice(0, index + 1)) {
       this.#stored.durable.apply(flushed);
@@ -216,7 +216,10 @@ class MemoryKeyValueStore implements KeyValueStore {
   #checkOpen(): void {
     if (this.#state === 'open') return;
     if (this.#state === 'failed') {
-      throw new HighwaterError('STORAGE_ERROR', `${this.#directory} failed before`);
+      throw new HighwaterError(
+        'STORAGE_ERROR',
+        `${this.#directory} is unusable after an earlier failure`,
+      );
     }
     throw new HighwaterError('CLOSED', `${this.#directory} is closed`);
   }
@@ -241,4 +244,117 @@ function tear(tables: SortedTables, random: Random): void {
       if (random.below(8) === 0) tables.apply([{ table, key, value: undefined }]);
     }
   }
+}
+
+interface Table {
+  /** The keys of `values` in ascending order. */
+  keys: string[];
+  readonly values: Map<string, Buffer>;
+}
+
+/**
+ * The content of a store: named tables sorted by key. Keys are held as latin-1 strings, so string
+ * order equals byte order. Values are copied in and out.
+ */
+export class SortedTables {
+  readonly #tables = new Map<string, Table>();
+
+  constructor(names: Iterable<string>) {
+    for (const name of names) this.#tables.set(name, { keys: [], values: new Map() });
+  }
+
+  get names(): string[] {
+    return [...this.#tables.keys()];
+  }
+
+  get(table: string, key: Uint8Array): Buffer | undefined {
+    const value = this.#table(table).values.get(keyText(key));
+    return value === undefined ? undefined : Buffer.from(value);
+  }
+
+  /** The entries of a range at this moment. */
+  range(table: string, range: KeyRange): KeyValueEntry[] {
+    const { keys, values } = this.#table(table);
+    const from = range.from === undefined ? 0 : lowerBound(keys, keyText(range.from));
+    const to = range.to === undefined ? keys.length : lowerBound(keys, keyText(range.to));
+    const chosen = keys.slice(from, Math.max(from, to));
+    if (range.reverse === true) chosen.reverse();
+    return chosen.slice(0, range.limit ?? chosen.length).map((key) => ({
+      key: Buffer.from(key, 'latin1'),
+      value: Buffer.from(values.get(key) ?? Buffer.alloc(0)),
+    }));
+  }
+
+  apply(changes: readonly KeyValueChange[]): void {
+    for (const change of changes) {
+      const table = this.#table(change.table);
+      if ('removeTo' in change) removeRange(table, keyText(change.key), keyText(change.removeTo));
+      else if (change.value === undefined) removeKey(table, keyText(change.key));
+      else putKey(table, keyText(change.key), Buffer.from(change.value));
+    }
+  }
+
+  /** Validates and copies a change set, so that the caller can reuse its buffers. */
+  checkedCopy(changes: readonly KeyValueChange[]): KeyValueChange[] {
+    return changes.map((change) => {
+      checkKey(change.key);
+      this.#table(change.table);
+      const { table } = change;
+      const key = Buffer.from(change.key);
+      if ('removeTo' in change) return { table, key, removeTo: Buffer.from(change.removeTo) };
+      return { table, key, value: change.value && Buffer.from(change.value) };
+    });
+  }
+
+  copy(): SortedTables {
+    const copied = new SortedTables([]);
+    for (const [name, { keys, values }] of this.#tables) {
+      copied.#tables.set(name, { keys: [...keys], values: new Map(values) });
+    }
+    return copied;
+  }
+
+  /** Adds tables that are missing: a later version of the program may know more of them. */
+  addTables(names: readonly string[]): void {
+    for (const name of names) {
+      if (!this.#tables.has(name)) this.#tables.set(name, { keys: [], values: new Map() });
+    }
+  }
+
+  #table(name: string): Table {
+    const table = this.#tables.get(name);
+    invariant(table !== undefined, `the store was opened with a table ${name}`);
+    return table;
+  }
+}
+
+function keyText(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
+}
+
+/** Index of the first key that is not below `key`. */
+function lowerBound(keys: readonly string[], key: string): number {
+  let from = 0;
+  let to = keys.length;
+  while (from < to) {
+    const middle = (from + to) >> 1;
+    if ((keys[middle] ?? '') < key) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}
+
+function putKey(table: Table, key: string, value: Buffer): void {
+  if (!table.values.has(key)) table.keys.splice(lowerBound(table.keys, key), 0, key);
+  table.values.set(key, value);
+}
+
+function removeKey(table: Table, key: string): void {
+  if (table.values.delete(key)) table.keys.splice(lowerBound(table.keys, key), 1);
+}
+
+function removeRange(table: Table, from: string, to: string): void {
+  const start = lowerBound(table.keys, from);
+  const end = lowerBound(table.keys, to);
+  for (const key of table.keys.splice(start, Math.max(0, end - start))) table.values.delete(key);
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { randomConformance } from '../../proto/runtime/random.conformance.ts';
 import { SeededRandom } from './seeded-random.ts';
 
-describe('the seeded random is a Random', () => {
+describe('SeededRandom conformance', () => {
   randomConformance(() => new SeededRandom(7));
 });
 
@@ -10,14 +10,14 @@ function draws(random: SeededRandom): number[] {
   return Array.from({ length: 10 }, () => random.below(2 ** 32));
 }
 
-describe('a seeded random', () => {
-  test('gives the same values for the same seed and others for another', () => {
+describe('SeededRandom', () => {
+  test('repeats its sequence for the same seed and differs for other seeds', () => {
     expect(draws(new SeededRandom(42))).toEqual(draws(new SeededRandom(42)));
     expect(draws(new SeededRandom(42))).not.toEqual(draws(new SeededRandom(43)));
     expect(draws(new SeededRandom(1))).not.toEqual(draws(new SeededRandom(1 + 2 ** 32)));
   });
 
-  test('keeps its values from release to release, so that old seeds keep their meaning', () => {
+  test('produces a pinned sequence, so that recorded seeds stay reproducible', () => {
     expect(draws(new SeededRandom(42)).slice(0, 3)).toMatchInlineSnapshot(`
       [
         3874389771,

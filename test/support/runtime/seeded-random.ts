@@ -1,14 +1,14 @@
 /**
- * Random values from a seed: xoshiro128** over 32-bit integers, seeded by splitmix32.
+ * A seeded generator: xoshiro128** over 32-bit integers, initialized by splitmix32.
  *
- * `fork(label)` depends on the seed and the label alone and not on what was drawn, so that one more
- * draw in one subsystem does not reshuffle the others and an old seed keeps its meaning.
+ * `fork(label)` depends only on the seed and the label. An extra draw in one subsystem therefore
+ * does not affect the others, and recorded seeds stay reproducible.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 
 export class SeededRandom implements Random {
-  /** What forks derive from; constant. */
+  /** The hashed seed, from which forks are derived. */
   readonly #key: number;
   #a: number;
   #b: number;
@@ -27,9 +27,9 @@ export class SeededRandom implements Random {
   below(bound: number): number {
     invariant(
       Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32,
-      'a random bound is a whole number from 1 to 2^32',
+      'a random bound is an integer from 1 to 2^32',
     );
-    // Values above the greatest multiple of the bound are drawn again: no value is favoured.
+    // Redraw values beyond the largest multiple of the bound, to avoid modulo bias.
     const limit = 2 ** 32 - (2 ** 32 % bound);
     for (;;) {
       const drawn = this.#next();
@@ -50,7 +50,7 @@ export class SeededRandom implements Random {
     ].join('-');
   }
 
-  /** A stream of its own for a subsystem; the same label gives the same stream again. */
+  /** Returns an independent generator. The same label always gives the same sequence. */
   fork(label: string): SeededRandom {
     return new SeededRandom(`${this.#key}/${label}`);
   }
@@ -72,7 +72,7 @@ function rotate(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits));
 }
 
-/** Both halves of a seed of up to 53 bits count. */
+/** Hashes the decimal form, so that all 53 bits of the seed count. */
 function mixNumber(seed: number): number {
   invariant(Number.isSafeInteger(seed), 'a seed is a whole number up to 2^53');
   return mixText(String(seed));

@@ -1,32 +1,33 @@
 /**
- * One node's view of virtual time: a Clock whose callbacks are events of a shared queue.
+ * One node's view of virtual time: a Clock whose callbacks are events in a shared queue.
  *
- * A paused clock is a stopped process (SIGSTOP): its callbacks are held and run late, in order, after
- * `resume`, while time itself goes on. A stopped clock is a crashed process: nothing that it was
- * asked to call is ever called, and nothing it is asked later either.
+ * Pausing the clock simulates SIGSTOP: time passes, and due callbacks run in order after `resume`.
+ * Stopping it simulates a crash: no callback ever runs again.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
-import type { VirtualEvent } from './virtual-event.ts';
+import type { QueuedEvent } from './event-queue.ts';
 
-/** How a node's clocks differ from true time. All default to "not at all". */
+/** How a node's clock deviates from true time. By default, it does not. */
 export interface VirtualClockOptions {
   /** Monotonic milliseconds that pass on this node in one true millisecond. */
   readonly rate?: number;
-  /** Value of `now()` at the start of time: origins differ, so a leaked `now` is found. */
+  /**
+   * The initial value of `now()`. Distinct origins expose code that compares times across nodes.
+   */
   readonly originMs?: number;
   /** How far this node's wall clock is ahead of the true one. */
   readonly wallSkewMs?: number;
 }
 
-/** What a clock needs of the queue behind it; times in whole virtual microseconds. */
-export interface EventScheduler {
+/** The event queue behind a clock. Times are integer virtual microseconds. */
+interface EventScheduler {
   nowMicros(): number;
   schedule(at: number, owner: VirtualClock, callback: () => void): Timer;
 }
 
 /** Wall-clock time at the start of virtual time: 2026-01-01T00:00:00Z. */
-export const wallStartMs = 1_767_225_600_000;
+const wallStartMs = 1_767_225_600_000;
 
 export class VirtualClock implements Clock {
   readonly name: string;
@@ -73,7 +74,7 @@ export class VirtualClock implements Clock {
     this.#schedule(this.#scheduler.nowMicros(), callback);
   }
 
-  /** The wall clock steps by so much, forward or back; the monotonic one does not. */
+  /** Steps the wall clock forward or back, without affecting the monotonic clock. */
   jumpWall(ms: number): void {
     this.#wallSkewMs += ms;
   }
@@ -82,7 +83,7 @@ export class VirtualClock implements Clock {
     if (this.#state === 'running') this.#state = 'paused';
   }
 
-  /** What came due during the pause runs from here on, each as an event of its own. */
+  /** Reschedules each callback that came due during the pause as a separate event. */
   resume(): void {
     if (this.#state !== 'paused') return;
     this.#state = 'running';
@@ -91,7 +92,7 @@ export class VirtualClock implements Clock {
     for (const event of held) this.#schedule(this.#scheduler.nowMicros(), () => event.run());
   }
 
-  /** A crash: cancels everything, for ever. */
+  /** Permanently cancels all callbacks. */
   stop(): void {
     this.#state = 'stopped';
     this.#held = [];
@@ -111,3 +112,53 @@ export class VirtualClock implements Clock {
 }
 
 const cancelledTimer: Timer = { cancel() {} };
+
+/** A scheduled callback. The same object is both the queue entry and the Timer that cancels it. */
+export class VirtualEvent implements QueuedEvent, Timer {
+  readonly at: number;
+  readonly sequence: number;
+  readonly owner: VirtualClock;
+  /** Cleared once run or cancelled. A cancelled event stays queued until it is due or pruned. */
+  #callback: (() => void) | undefined;
+  /** Notifies the queue of a cancellation. Cleared once the event has left the queue. */
+  #onCancel: (() => void) | undefined;
+
+  constructor(
+    at: number,
+    sequence: number,
+    options: {
+      readonly owner: VirtualClock;
+      readonly callback: () => void;
+      readonly onCancel: () => void;
+    },
+  ) {
+    this.at = at;
+    this.sequence = sequence;
+    this.owner = options.owner;
+    this.#callback = options.callback;
+    this.#onCancel = options.onCancel;
+  }
+
+  /** False once it was called or cancelled. */
+  get isPending(): boolean {
+    return this.#callback !== undefined;
+  }
+
+  /** Marks the event as dequeued. If its process is paused, it can still be cancelled. */
+  hold(): void {
+    this.#onCancel = undefined;
+  }
+
+  /** Calls back, once, unless it was cancelled. */
+  run(): void {
+    const callback = this.#callback;
+    this.#callback = undefined;
+    callback?.();
+  }
+
+  cancel(): void {
+    if (this.#callback === undefined) return;
+    this.#callback = undefined;
+    this.#onCancel?.();
+  }
+}

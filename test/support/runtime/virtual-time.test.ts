@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clockConformance } from '../../proto/runtime/clock.conformance.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-describe('the virtual clock is a Clock', () => {
+describe('VirtualClock', () => {
   clockConformance(() => {
     const time = new VirtualTime();
     return {
@@ -14,7 +14,7 @@ describe('the virtual clock is a Clock', () => {
   });
 });
 
-describe('virtual time', () => {
+describe('VirtualTime', () => {
   test('orders events by time and then by when they were scheduled', async () => {
     const time = new VirtualTime();
     const order: string[] = [];
@@ -46,7 +46,7 @@ describe('virtual time', () => {
     expect(order).toEqual(['chain', 'next event']);
   });
 
-  test('a paused node is called late and in order, once it resumes', async () => {
+  test('runs the overdue timers of a paused clock in order when it resumes', async () => {
     const time = new VirtualTime();
     const node = time.clockFor('1');
     const calls: string[] = [];
@@ -63,7 +63,7 @@ describe('virtual time', () => {
     expect(calls).toEqual(['10 at 100', '20 at 100', '500 at 500']);
   });
 
-  test('a stopped node is never called again, and others are', async () => {
+  test('never runs the callbacks of a stopped clock', async () => {
     const time = new VirtualTime();
     const dead = time.clockFor('1');
     const calls: string[] = [];
@@ -76,7 +76,7 @@ describe('virtual time', () => {
     expect(calls).toEqual(['restarted']);
   });
 
-  test('a node with a fast clock is called early in true time, never early in its own', async () => {
+  test("applies a clock's rate, origin and wall-clock skew", async () => {
     const time = new VirtualTime();
     const fast = time.clockFor('1', { rate: 2, originMs: 5000, wallSkewMs: -700 });
     const calls: number[] = [];
@@ -88,7 +88,7 @@ describe('virtual time', () => {
     expect(calls).toEqual([50, 5100]);
   });
 
-  test('complete returns what a promise settles to and fails one that never does', async () => {
+  test('complete returns the value of a promise, or fails if it never settles', async () => {
     const time = new VirtualTime();
     const wait = new Promise<string>((resolve) => {
       time.clock.after(50, () => resolve('done'));
@@ -98,7 +98,7 @@ describe('virtual time', () => {
     await expect(time.complete(new Promise(() => {}), 100)).rejects.toThrow('settles within');
   });
 
-  test('an event that throws fails the run, and the run can go on after it', async () => {
+  test('rejects when an event throws, and can continue afterwards', async () => {
     const time = new VirtualTime();
     const calls: string[] = [];
     time.clock.after(1, () => {
@@ -110,7 +110,7 @@ describe('virtual time', () => {
     expect(calls).toEqual(['later']);
   });
 
-  test('the observer runs after each event and what it set off', async () => {
+  test('calls the observer after each event and its microtasks', async () => {
     const time = new VirtualTime();
     const seen: number[] = [];
     let value = 0;

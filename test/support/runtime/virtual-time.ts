@@ -1,26 +1,27 @@
 /**
- * Virtual time: one queue of events for a whole simulated cluster, run one event at a time.
+ * Virtual time: a single event queue for a whole simulated cluster.
  *
- * Between two events every promise reaction that the first one set off has run, so shells that use
- * promises over in-memory ports behave the same on every run. What waits for the real world (the
- * thread pool, a socket, a real timer) does not belong into a simulation.
+ * All promise reactions triggered by one event run before the next event, so asynchronous code on
+ * in-memory ports is deterministic. Simulated code must not wait for the thread pool, sockets or
+ * real timers.
  *
- * Time is whole microseconds, so no rounding depends on how long a run is.
+ * Time is counted in integer microseconds, so rounding does not depend on the length of a run.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import { EventQueue } from './event-queue.ts';
-import { VirtualClock, type VirtualClockOptions } from './virtual-clock.ts';
-import { VirtualEvent } from './virtual-event.ts';
+import { VirtualClock, type VirtualClockOptions, VirtualEvent } from './virtual-clock.ts';
 
-/** Events run in one phase of the real event loop: one poll of the system serves them all. */
+/** Events per iteration of the real event loop, to amortize its I/O poll. */
 const eventsPerPhase = 64;
 /** Cancelled events that may stay queued before they are pruned. */
-const cancelledKeptMax = 1024;
+const maxCancelledEvents = 1024;
 
 export class VirtualTime {
   readonly #queue = new EventQueue<VirtualEvent>();
-  /** What is due at this very moment, first come first served from `#soonAt` on: most events are. */
+  /**
+   * A FIFO, starting at `#soonAt`, for events due right now. Most events bypass the heap this way.
+   */
   readonly #soon: VirtualEvent[] = [];
   #soonAt = 0;
   #nowMicros = 0;
@@ -29,10 +30,10 @@ export class VirtualTime {
   #isDriven = false;
   #executedCount = 0;
   #observer: ((owner: VirtualClock) => void) | undefined;
-  /** Whose event ran last. */
+  /** The clock of the most recent event. */
   #owner: VirtualClock;
   readonly #onCancel = (): void => this.#cancelled();
-  /** The clock of the world itself: networks, disks, test scripts. Never paused. */
+  /** The clock for networks, disks and test scripts. Never paused. */
   readonly clock: VirtualClock;
 
   constructor() {
@@ -45,12 +46,12 @@ export class VirtualTime {
     return this.#nowMicros / 1000;
   }
 
-  /** Events run so far: a cheap stamp to compare two runs by. */
+  /** The number of events run so far: a cheap fingerprint for comparing two runs. */
   get executedCount(): number {
     return this.#executedCount;
   }
 
-  /** Events that are still to come, cancelled ones aside. */
+  /** The number of queued events that are not cancelled. */
   get pendingCount(): number {
     return this.#queue.size + this.#soon.length - this.#soonAt - this.#cancelledCount;
   }
@@ -60,7 +61,7 @@ export class VirtualTime {
     return this.pendingCount === 0;
   }
 
-  /** A new clock of a node; ask once per process, so that a crash stops the old one only. */
+  /** Creates a clock. Use one per process, so that a crash does not stop the successor's clock. */
   clockFor(name: string, options: VirtualClockOptions = {}): VirtualClock {
     return new VirtualClock(
       name,
@@ -73,26 +74,26 @@ export class VirtualTime {
   }
 
   /**
-   * Calls `observer` after each event and all it set off: where invariants are checked. It is told whose
-   * clock the event was of.
+   * Calls `observer` with the owning clock after each event and its promise reactions. Use it to
+   * check invariants.
    */
   observe(observer: (owner: VirtualClock) => void): void {
     this.#observer = observer;
   }
 
-  /** Runs what promises have ready, and no event. */
+  /** Drains pending promise reactions without running an event. */
   async settle(): Promise<void> {
     await this.#drive(() => false);
   }
 
-  /** Runs all events of the next `ms`; afterwards exactly so much time has passed. */
+  /** Advances time by exactly `ms`, running all events that come due. */
   async advance(ms: number): Promise<void> {
     await this.runUntil(() => false, ms);
   }
 
   /**
-   * Runs events until the predicate holds (checked before the first and after each) or `maxMs` have
-   * passed, and says which. If the queue runs dry, time jumps to the limit.
+   * Runs events until `predicate` holds, checking before the first event and after each one.
+   * Returns false if `maxMs` passes first. If the queue empties, time jumps to that limit.
    */
   async runUntil(predicate: () => boolean, maxMs: number): Promise<boolean> {
     const limit = this.#nowMicros + Math.ceil(maxMs * 1000);
@@ -139,13 +140,13 @@ export class VirtualTime {
 
   #cancelled(): void {
     this.#cancelledCount++;
-    if (this.#cancelledCount <= cancelledKeptMax) return;
+    if (this.#cancelledCount <= maxCancelledEvents) return;
     if (this.#cancelledCount * 2 <= this.#queue.size) return;
-    this.#queue.prune((queued) => queued.isWanted);
-    // Those that are due at this moment leave by themselves.
+    this.#queue.prune((queued) => queued.isPending);
+    // Cancelled events in the FIFO are not pruned, so count them again.
     this.#cancelledCount = 0;
     for (let index = this.#soonAt; index < this.#soon.length; index++)
-      if (this.#soon[index]?.isWanted === false) this.#cancelledCount++;
+      if (this.#soon[index]?.isPending === false) this.#cancelledCount++;
   }
 
   /** Runs the earliest event not after `limit`; false if there is none. */
@@ -153,7 +154,7 @@ export class VirtualTime {
     for (;;) {
       const event = this.#takeNext(limit);
       if (event === undefined) return false;
-      if (!event.isWanted) {
+      if (!event.isPending) {
         this.#cancelledCount--;
         continue;
       }
@@ -165,7 +166,7 @@ export class VirtualTime {
     }
   }
 
-  /** What is due at this moment comes before what is due later, and behind what was asked for earlier. */
+  /** Takes the earliest event from the FIFO or the heap, breaking ties by scheduling order. */
   #takeNext(limit: number): VirtualEvent | undefined {
     const soon = this.#soon[this.#soonAt];
     const queued = this.#queue.peek();
@@ -186,32 +187,32 @@ export class VirtualTime {
   }
 
   /**
-   * Calls `turn` until it returns false, once per immediate: Node drains promise reactions and ticks
-   * between two immediates of the same phase, which is what makes each turn see a settled world.
+   * Calls `runOne` once per immediate until it returns false. Node drains promise reactions and
+   * `nextTick` callbacks between immediates, so each call sees a settled state.
    */
-  #drive(turn: () => boolean): Promise<void> {
+  #drive(runOne: () => boolean): Promise<void> {
     invariant(!this.#isDriven, 'one driver at a time runs virtual time');
     this.#isDriven = true;
     return new Promise<void>((resolve, reject) => {
-      let isOver = false;
+      let isDone = false;
       let hasRun = false;
       let leftInPhase = 0;
       const end = (settle: () => void) => {
-        isOver = true;
+        isDone = true;
         this.#isDriven = false;
         settle();
       };
       const step = () => {
         leftInPhase--;
-        if (isOver) return;
+        if (isDone) return;
         try {
           if (hasRun) this.#observer?.(this.#owner);
           hasRun = true;
-          if (!turn()) end(resolve);
+          if (!runOne()) end(resolve);
         } catch (error) {
           end(() => reject(error));
         }
-        if (!isOver && leftInPhase === 0) startPhase();
+        if (!isDone && leftInPhase === 0) startPhase();
       };
       const startPhase = () => {
         leftInPhase = eventsPerPhase;

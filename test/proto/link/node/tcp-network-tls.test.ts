@@ -48,7 +48,7 @@ describe('peer link mutual TLS', () => {
     // In TLS 1.3, the client completes its handshake before the server has verified it.
     expect([seen.closed, seen.opened]).toEqual([['closed'], []]);
     expect(rejections()[0]?.fields['reason']).toBe('mismatch');
-    expect(rejections()[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
+    expect(rejections()[0]?.fields['detail']).toMatch(/certificate was rejected: UNABLE_TO_/);
     expect(rejections()[0]?.fields['remote']).toMatch(/^127\.0\.0\.1:[1-9]/);
     expect(accepted).toEqual([]);
   });

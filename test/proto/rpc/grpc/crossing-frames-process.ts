@@ -1,6 +1,6 @@
 /**
- * A process of its own, since it may never end: a caller sends frames in one write, so that the server ends a stream
- * while Node reads them. Prints the first reset that comes back: its stream and its code.
+ * Sends several frames in one write, so that the server ends a stream while Node is parsing them.
+ * Prints the stream ID and code of the first reset. Runs as a child process because it may hang.
  */
 import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -15,14 +15,14 @@ const shutWindows = h2Frame({ type: frameTypes.settings }, Buffer.of(0, 4, 0, 0,
 const open = (stream: number, path: string, flags = 0) =>
   h2Frame({ type: frameTypes.headers, flags: endHeaders | flags, stream }, headerBlock(path));
 
-// The end of the chat answers the other call, with more than the server keeps.
+// Closing the chat stream completes the echo call with a response over the memory limit.
 const server = new GrpcServer({ clock: realClock, limits: { maxUnreadResponseBytes: 100 } });
-let answer: (bytes: Buffer) => void;
-const answered = new Promise<Buffer>((resolve) => (answer = resolve));
-server.unary(echo, () => answered);
+let respond: (bytes: Buffer) => void;
+const pendingResponse = new Promise<Buffer>((resolve) => (respond = resolve));
+server.unary(echo, () => pendingResponse);
 server.stream(chat, (stream) => ({
   onMessage: (message) => void stream.send(message),
-  onClose: () => answer(Buffer.alloc(200)),
+  onClose: () => respond(Buffer.alloc(200)),
 }));
 
 const socket = connect(await server.listen('127.0.0.1', 0), '127.0.0.1');

@@ -1,6 +1,6 @@
 /**
- * A process of its own, since it may never end: the server resets one stream of a connection that has something to
- * write, and whoever hears of it cancels another. Prints how both have ended.
+ * The server resets one stream while the connection has data to write, and the client reacts by
+ * cancelling another. Prints both error codes. Runs as a child process because it may hang.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';

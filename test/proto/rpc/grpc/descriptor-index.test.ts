@@ -5,28 +5,33 @@ import descriptor, {
 } from 'protobufjs/ext/descriptor.js';
 import { describe, expect, it } from 'vitest';
 import { DescriptorIndex } from '../../../../proto/rpc/grpc/descriptor-index.ts';
+import { standardProtoFiles } from '../../../../proto/rpc/grpc/reflection.ts';
 
 const schema = new URL('../../../../proto/schema/', import.meta.url);
 const index = new DescriptorIndex({
-  files: readdirSync(new URL('highwater/v1', schema)).map((name) => `highwater/v1/${name}`),
+  files: [
+    ...standardProtoFiles,
+    ...readdirSync(new URL('highwater/v1', schema)).map((name) => `highwater/v1/${name}`),
+  ],
   readText: (file) => readFileSync(new URL(file, schema), 'utf8'),
 });
 
-/** The file of a symbol, decoded by another program than the one that encoded it. */
-function fileOf(symbol: string): IFileDescriptorProto {
-  return descriptor.FileDescriptorProto.decode(index.fileOf(symbol) ?? Buffer.alloc(0)).toJSON();
+function findFile(symbol: string): IFileDescriptorProto {
+  return descriptor.FileDescriptorProto.decode(
+    index.findBySymbol(symbol) ?? Buffer.alloc(0),
+  ).toJSON();
 }
 
-function messageOf(symbol: string): IDescriptorProto {
-  const messages = fileOf(symbol).messageType ?? [];
+function findMessage(symbol: string): IDescriptorProto {
+  const messages = findFile(symbol).messageType ?? [];
   const found = messages.find(({ name }) => symbol.endsWith(`.${name}`));
   if (found === undefined) throw new Error(`no message ${symbol}`);
   return found;
 }
 
-describe('what reflection says of the schema is what protoc says', () => {
-  it('a map is a list of entries that are named after it', () => {
-    const failure = messageOf('highwater.v1.Failure');
+describe('DescriptorIndex', () => {
+  it('describes a map as a repeated entry message named after the field', () => {
+    const failure = findMessage('highwater.v1.Failure');
     expect(failure.field).toContainEqual({
       name: 'facts',
       jsonName: 'facts',
@@ -44,8 +49,8 @@ describe('what reflection says of the schema is what protoc says', () => {
     ]);
   });
 
-  it('an optional field says so, and the oneof that it is made into comes after the others', () => {
-    const read = messageOf('highwater.v1.PartitionWrite');
+  it('describes an optional field with proto3Optional and a synthetic oneof', () => {
+    const read = findMessage('highwater.v1.PartitionWrite');
     expect(read.field).toContainEqual({
       name: 'expected_offset',
       jsonName: 'expectedOffset',
@@ -55,12 +60,12 @@ describe('what reflection says of the schema is what protoc says', () => {
       oneofIndex: 0,
       proto3Optional: true,
     });
-    const answer = messageOf('grpc.reflection.v1.ServerReflectionRequest');
-    expect(answer.oneofDecl).toEqual([{ name: 'message_request' }]);
+    const request = findMessage('grpc.reflection.v1.ServerReflectionRequest');
+    expect(request.oneofDecl).toEqual([{ name: 'message_request' }]);
   });
 
-  it('files have the names that they are imported by, and name what they use', () => {
-    const file = fileOf('highwater.v1.ProduceService.ProduceStream');
+  it('names files by import path and lists their dependencies and methods', () => {
+    const file = findFile('highwater.v1.ProduceService.ProduceStream');
     expect(file).toMatchObject({
       name: 'highwater/v1/produce.proto',
       package: 'highwater.v1',
@@ -74,6 +79,6 @@ describe('what reflection says of the schema is what protoc says', () => {
       clientStreaming: true,
       serverStreaming: true,
     });
-    expect(index.fileNamed('highwater/v1/common.proto')).toBeDefined();
+    expect(index.findByName('highwater/v1/common.proto')).toBeDefined();
   });
 });

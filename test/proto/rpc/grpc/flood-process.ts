@@ -1,6 +1,6 @@
 /**
- * A process of its own with a gRPC server and a peer link, flooded in rounds. Prints, after a forced
- * collection, what memory is held before the measured rounds and after them.
+ * A child process that repeatedly floods its own gRPC server and peer link. It prints its memory
+ * usage after a forced GC, before and after the checkMessageSize rounds.
  */
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -16,13 +16,13 @@ import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 import { frameTypes, h2Frame, headerBlock, sendFrames } from './raw-frames.ts';
 
-const bed = new GrpcFixture({
+const fixture = new GrpcFixture({
   limits: { maxUnaryDeadlineMs: 200, keepaliveMs: 200, keepaliveTimeoutMs: 200 },
 });
-bed.server.unary(echo, async (request) => request);
-bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
-await bed.start();
-const witness = bed.channel();
+fixture.server.unary(echo, async (request) => request);
+fixture.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
+await fixture.start();
+const witness = fixture.channel();
 const world = createTcpWorld();
 const peer = await world.node(2, { timings: { helloMs: 200 } });
 peer.endpoint.accept('replication', () => ({
@@ -40,23 +40,23 @@ const hello = encodeHello({
 });
 const piece = Buffer.alloc(1024 * 1024);
 
-for (let round = 0; round < 3; round++) await floods();
-const before = await held();
-for (let round = 0; round < 5; round++) await floods();
-const after = await held(before.heap + 1024 * 1024);
+for (let round = 0; round < 3; round++) await runAttacks();
+const before = await measureMemory();
+for (let round = 0; round < 5; round++) await runAttacks();
+const after = await measureMemory(before.heap + 1024 * 1024);
 const answer = await witness.unary(echo, text('still here'), { deadlineMs });
-const { calls, heldBytes } = bed.server.usage();
+const { calls, heldBytes } = fixture.server.usage();
 console.log(JSON.stringify({ before, after, answer: answer.toString(), calls, heldBytes }));
 await world.close();
-await bed.close();
+await fixture.close();
 
-async function floods(): Promise<void> {
-  await Promise.all([badMessages(), resets(), frames(), strangers(), floodedLink()]);
+async function runAttacks(): Promise<void> {
+  await Promise.all([badMessages(), resets(), frames(), portScans(), floodedLink()]);
 }
 
 /** F1 to F3, F6, F11: bombs, garbage, and requests that never end. */
 async function badMessages(): Promise<void> {
-  const raw = new RawClient(bed.port);
+  const raw = new RawClient(fixture.port);
   await Promise.all([
     raw.call(echo.path, frame(bomb, 1), { 'grpc-encoding': 'gzip' }),
     raw.call(echo.path, frame(text('x'), 0, 0xffff_ffff)),
@@ -70,9 +70,9 @@ async function badMessages(): Promise<void> {
   await raw.close();
 }
 
-/** F8. */
+/** Rapid stream resets (F8). */
 async function resets(): Promise<void> {
-  const raw = new RawClient(bed.port);
+  const raw = new RawClient(fixture.port);
   for (let index = 0; index < 2_000 && !raw.session.destroyed; index++) {
     raw.open(chat.path).close(8);
     if (index % 100 === 99) await new Promise((resolve) => setImmediate(resolve));
@@ -80,19 +80,19 @@ async function resets(): Promise<void> {
   await raw.close();
 }
 
-/** F9. */
+/** Invalid HTTP/2 frames (F9). */
 async function frames(): Promise<void> {
   const begin = h2Frame({ type: frameTypes.headers, stream: 1 }, headerBlock(chat.path));
   const more = h2Frame({ type: frameTypes.continuation, stream: 1 }, Buffer.of(0, 1, 97, 1, 98));
   const window = h2Frame({ type: frameTypes.windowUpdate }, Buffer.of(0x7f, 0xff, 0xff, 0xff));
   await Promise.all([
-    sendFrames(bed.port, [begin, ...Array.from({ length: 10_000 }, () => more)]),
-    ...Array.from({ length: 20 }, () => sendFrames(bed.port, [window, window])),
+    sendFrames(fixture.port, [begin, ...Array.from({ length: 10_000 }, () => more)]),
+    ...Array.from({ length: 20 }, () => sendFrames(fixture.port, [window, window])),
   ]);
 }
 
 /** Port scanners and HTTP clients on the peer port. */
-async function strangers(): Promise<void> {
+async function portScans(): Promise<void> {
   const lines = [Buffer.from('GET / HTTP/1.1\r\n\r\n'), Buffer.alloc(0), hello.subarray(0, 30)];
   await Promise.all(lines.flatMap((line) => Array.from({ length: 20 }, () => attackLink([line]))));
 }
@@ -117,13 +117,15 @@ function attackLink(parts: readonly Uint8Array[]): Promise<void> {
 }
 
 /**
- * The least of several looks, some turns apart, and of more while it is above what is hoped for: this side's
- * sockets are closed before the server has let go of what it had received from them, on a busy machine long
- * before. What leaks is there at every look.
+ * Returns the lowest of several memory samples, sampling for longer while above `targetHeap`. On a
+ * busy machine, the server frees buffers well after the client's sockets close. A real leak shows
+ * in every sample.
  */
-async function held(hoped = Infinity): Promise<{ readonly rss: number; readonly heap: number }> {
+async function measureMemory(
+  targetHeap = Infinity,
+): Promise<{ readonly rss: number; readonly heap: number }> {
   let least = { rss: Infinity, heap: Infinity };
-  for (let look = 0; look < 10 || (look < 250 && least.heap > hoped); look++) {
+  for (let sample = 0; sample < 10 || (sample < 250 && least.heap > targetHeap); sample++) {
     await new Promise((resolve) => setTimeout(resolve, 20));
     globalThis.gc?.();
     const { rss, heapUsed, external } = process.memoryUsage();

@@ -1,9 +1,9 @@
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import type { RpcFixture } from '../rpc-fixture.ts';
-import { Relay } from './relay.ts';
 
 /** Real time, for tests of what runs on real sockets. */
 export const realClock: Clock = {
@@ -19,7 +19,7 @@ export const realClock: Clock = {
   },
 };
 
-/** A gRPC server and a client of it, with a relay between them that can cut connections. */
+/** A gRPC server and client, with a TCP relay between them for breaking connections. */
 export class GrpcFixture implements RpcFixture {
   readonly server: GrpcServer;
   readonly connector: GrpcConnector;
@@ -53,11 +53,11 @@ export class GrpcFixture implements RpcFixture {
   }
 
   breakConnections(): void {
-    this.#relay.cut();
+    this.#relay.resetAll();
   }
 
   forgetConnections(): void {
-    this.#relay.forget();
+    this.#relay.blackhole();
   }
 
   later(callback: () => void): void {
@@ -72,5 +72,51 @@ export class GrpcFixture implements RpcFixture {
     await Promise.all(this.#channels.map((channel) => channel.close()));
     await this.server.stop(0);
     await this.#relay.close();
+  }
+}
+
+/** A TCP relay that lets a test break the connections to a server. */
+class Relay {
+  readonly #server: Server;
+  readonly #sockets = new Set<Socket>();
+  #target = 0;
+
+  constructor() {
+    this.#server = createServer({ allowHalfOpen: true }, (socket) => {
+      const upstream = connect(this.#target, '127.0.0.1');
+      for (const side of [socket, upstream]) {
+        this.#sockets.add(side);
+        side.on('error', () => {});
+        side.on('close', () => this.#sockets.delete(side));
+      }
+      socket.pipe(upstream);
+      upstream.pipe(socket);
+    });
+  }
+
+  async listen(target: number): Promise<number> {
+    this.#target = target;
+    await new Promise<void>((resolve) => {
+      this.#server.listen(0, '127.0.0.1', resolve);
+    });
+    const address = this.#server.address();
+    return typeof address === 'object' && address !== null ? address.port : 0;
+  }
+
+  /** Resets every connection; later ones are relayed again. */
+  resetAll(): void {
+    for (const socket of this.#sockets) socket.resetAndDestroy();
+  }
+
+  /** Silently stops forwarding on the existing connections, including their close. */
+  blackhole(): void {
+    for (const socket of this.#sockets) socket.unpipe().pause();
+  }
+
+  async close(): Promise<void> {
+    this.resetAll();
+    await new Promise<void>((resolve) => {
+      this.#server.close(() => resolve());
+    });
   }
 }

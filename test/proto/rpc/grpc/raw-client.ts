@@ -6,8 +6,8 @@ import {
   type Settings,
 } from 'node:http2';
 
-/** How a raw call ended: what a foreign or hostile client sees. */
-export interface RawEnd {
+/** The result of a call as seen on the wire. */
+interface RawEnd {
   readonly httpStatus: number | undefined;
   readonly grpcStatus: string | undefined;
   readonly rstCode: number | undefined;
@@ -52,7 +52,7 @@ export class RawClient {
   }
 }
 
-/** Resolves when a stream is over, however it ends. */
+/** Resolves when the stream closes for any reason. */
 export function endOf(stream: ClientHttp2Stream): Promise<RawEnd> {
   return new Promise((resolve) => {
     let httpStatus: number | undefined;
@@ -73,7 +73,7 @@ export function endOf(stream: ClientHttp2Stream): Promise<RawEnd> {
   });
 }
 
-/** A gRPC frame with whatever flag and length one likes. */
+/** Builds a gRPC frame. The flag and length may be invalid on purpose. */
 export function frame(payload: Buffer, flag = 0, length = payload.length): Buffer {
   const header = Buffer.alloc(5);
   header[0] = flag;

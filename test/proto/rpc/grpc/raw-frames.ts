@@ -1,4 +1,4 @@
-/** HTTP/2 frames by hand, for what no HTTP/2 library would send. */
+/** Hand-built HTTP/2 frames, for input that no HTTP/2 library would send. */
 import { connect } from 'node:net';
 
 export const frameTypes = {
@@ -8,7 +8,7 @@ export const frameTypes = {
 
 export const endHeaders = 0x4;
 
-/** One frame; the length may be a lie. */
+/** Builds a frame. `length` may differ from the payload's on purpose. */
 export function h2Frame(
   head: { readonly type: number; readonly flags?: number; readonly stream?: number },
   payload: Uint8Array,

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
-import type { ServerTls } from '../../../../proto/rpc/grpc/server-credentials.ts';
+import type { ServerTls } from '../../../../proto/runtime/node/tls.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { deadlineMs, text } from '../rpc-fixture.ts';
@@ -20,27 +20,33 @@ const renewedTls: ServerTls = {
 };
 const trusting: ClientTls = { authority: pem('authority') };
 const alice: ClientTls = { ...trusting, certificate: pem('alice'), key: pem('alice.key') };
-const stranger: ClientTls = { ...trusting, certificate: pem('stranger'), key: pem('stranger.key') };
+const untrusted: ClientTls = {
+  ...trusting,
+  certificate: pem('stranger'),
+  key: pem('stranger.key'),
+};
 
-/** Of the whole file: Node says each only once. */
+/** Collected for the whole file, because Node emits each warning only once. */
 const warnings: Error[] = [];
 process.on('warning', (warning) => warnings.push(warning));
 
-describe('TLS', () => {
-  let bed: GrpcFixture;
-  afterEach(() => bed.close());
+describe('gRPC over TLS', () => {
+  let fixture: GrpcFixture;
+  afterEach(() => fixture.close());
 
   async function start(tls?: ServerTls): Promise<void> {
-    bed = new GrpcFixture(tls === undefined ? {} : { tls });
-    bed.server.unary(echo, async (_request, context) => text(context.certificateSubject ?? '-'));
-    await bed.start();
+    fixture = new GrpcFixture(tls === undefined ? {} : { tls });
+    fixture.server.unary(echo, async (_request, context) =>
+      text(context.certificateSubject ?? '-'),
+    );
+    await fixture.start();
   }
 
   /** The subject that the server saw, or the error of the call. */
-  async function ask(tls?: ClientTls): Promise<string> {
+  async function callEcho(tls?: ClientTls): Promise<string> {
     const options = tls === undefined ? {} : { tls: () => tls };
     const connector = new GrpcConnector({ clock: realClock, ...options });
-    const channel = connector.connect(`127.0.0.1:${bed.port}`, 'test');
+    const channel = connector.connect(`127.0.0.1:${fixture.port}`, 'test');
     try {
       return (await channel.unary(echo, text('who'), { deadlineMs })).toString();
     } catch (error) {
@@ -51,140 +57,145 @@ describe('TLS', () => {
     }
   }
 
-  it('serves who trusts its certificate, without asking for one', async () => {
+  it('serves clients that trust the server, without requesting a client certificate', async () => {
     await start(serverTls);
-    expect(await ask(trusting)).toBe('-');
-    expect(await ask(stranger)).toBe('-');
+    expect(await callEcho(trusting)).toBe('-');
+    expect(await callEcho(untrusted)).toBe('-');
   });
 
-  it('is no reason for a warning where the server has an address and no name', async () => {
+  it('emits no process warning when connecting by IP address', async () => {
     await start(serverTls);
-    expect(await ask(trusting)).toBe('-');
+    expect(await callEcho(trusting)).toBe('-');
     expect(warnings).toEqual([]);
   });
 
-  it('is refused by who does not trust its certificate, and nothing was written', async () => {
+  it('fails as not-written when the client does not trust the server', async () => {
     await start(renewedTls);
-    expect(await ask(trusting)).toBe('CONNECTION_LOST not-written');
+    expect(await callEcho(trusting)).toBe('CONNECTION_LOST not-written');
   });
 
-  it('leaves room for others where one address begins handshakes and never ends them (F7)', async () => {
-    const bounds = { maxConnections: 8, maxConnectionsPerAddress: 4 };
-    bed = new GrpcFixture({ tls: serverTls, limits: bounds });
-    bed.server.unary(echo, async (request) => request);
-    await bed.start();
-    const silent = Array.from({ length: 8 }, () => connectTcp(bed.port, '127.0.0.1').resume());
+  it('counts unfinished handshakes against the per-address connection limit (F7)', async () => {
+    const overrides = { maxConnections: 8, maxConnectionsPerAddress: 4 };
+    fixture = new GrpcFixture({ tls: serverTls, limits: overrides });
+    fixture.server.unary(echo, async (request) => request);
+    await fixture.start();
+    const silent = Array.from({ length: 8 }, () => connectTcp(fixture.port, '127.0.0.1').resume());
     await expect.poll(() => silent.filter((socket) => socket.closed)).toHaveLength(4);
     for (const socket of silent) socket.destroy();
-    // At their limit the handshakes would lose their places anyway.
-    await expect.poll(() => ask(trusting), { timeout: limits.maxRpcHandshakeMs / 2 }).toBe('who');
+    // The slots must be freed before the handshake timeout would free them anyway.
+    await expect
+      .poll(() => callEcho(trusting), { timeout: limits.maxRpcHandshakeMs / 2 })
+      .toBe('who');
   });
 
-  it('tells handlers the subject of a verified client certificate', async () => {
+  it('passes the subject of a verified client certificate to handlers', async () => {
     await start(mutualTls);
-    expect(await ask(alice)).toBe('O=example,CN=alice');
+    expect(await callEcho(alice)).toBe('O=example,CN=alice');
   });
 
-  it('does not take a subject with commas in a value for the one that it spells', async () => {
+  it('escapes commas so that one subject cannot impersonate another', async () => {
     const clientAuthority = Buffer.concat([pem('authority'), pem('open-authority')]);
     await start({ ...mutualTls, clientAuthority });
-    const poser = { ...trusting, certificate: pem('poser'), key: pem('poser.key') };
-    expect(await ask(poser)).toBe('O=example\\,CN=alice');
-    expect(await ask(alice)).toBe('O=example,CN=alice');
+    const impostor = { ...trusting, certificate: pem('poser'), key: pem('poser.key') };
+    expect(await callEcho(impostor)).toBe('O=example\\,CN=alice');
+    expect(await callEcho(alice)).toBe('O=example,CN=alice');
   });
 
-  it('refuses clients without a certificate, or with one of another authority', async () => {
+  it('rejects clients with no certificate or one from an untrusted CA', async () => {
     await start(mutualTls);
-    expect(await ask(trusting)).toMatch(/^CONNECTION_LOST/);
-    expect(await ask(stranger)).toMatch(/^CONNECTION_LOST/);
-    expect(await ask(alice)).toBe('O=example,CN=alice');
+    expect(await callEcho(trusting)).toMatch(/^CONNECTION_LOST/);
+    expect(await callEcho(untrusted)).toMatch(/^CONNECTION_LOST/);
+    expect(await callEcho(alice)).toBe('O=example,CN=alice');
   });
 
-  it('logs why it refuses a certificate, and not for each attempt', async () => {
+  it('logs the reason for a rejected certificate once, not per attempt', async () => {
     const lines: LogLine[] = [];
     const clock = { ...realClock, now: () => 0 };
-    bed = new GrpcFixture({ tls: mutualTls, clock, logger: recordingLogger(lines) });
-    bed.server.unary(echo, async (request) => request);
-    await bed.start();
-    for (const tls of [stranger, stranger, trusting, alice]) await ask(tls);
-    const told = lines.filter(({ event }) => event === 'rpc-certificate-refused');
-    expect(told).toHaveLength(1);
-    expect(told[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
-    expect(told[0]?.fields['remote']).toMatch(/^127\.0\.0\.1:[1-9]/);
+    fixture = new GrpcFixture({ tls: mutualTls, clock, logger: recordingLogger(lines) });
+    fixture.server.unary(echo, async (request) => request);
+    await fixture.start();
+    for (const tls of [untrusted, untrusted, trusting, alice]) await callEcho(tls);
+    const logged = lines.filter(({ event }) => event === 'rpc-certificate-rejected');
+    expect(logged).toHaveLength(1);
+    expect(logged[0]?.fields['detail']).toMatch(/certificate was rejected: UNABLE_TO_/);
+    expect(logged[0]?.fields['remote']).toMatch(/^127\.0\.0\.1:[1-9]/);
   });
 
-  it('does not talk plaintext on a TLS port, nor TLS on a plaintext one', async () => {
+  it('rejects plaintext on a TLS port and TLS on a plaintext port', async () => {
     await start(serverTls);
-    expect(await ask()).toMatch(/^CONNECTION_LOST/);
-    const socket = connectTcp(bed.port, '127.0.0.1');
+    expect(await callEcho()).toMatch(/^CONNECTION_LOST/);
+    const socket = connectTcp(fixture.port, '127.0.0.1');
     socket.on('error', () => {});
     socket.resume();
     socket.write('GET / HTTP/1.1\r\n\r\n');
     await once(socket, 'close');
-    await bed.close();
+    await fixture.close();
     await start();
-    expect(await ask(trusting)).toMatch(/^CONNECTION_LOST/);
-    expect(await ask()).toBe('-');
+    expect(await callEcho(trusting)).toMatch(/^CONNECTION_LOST/);
+    expect(await callEcho()).toBe('-');
   });
 
-  it('is cut off like one without TLS: streams are not told that they are over', async () => {
+  it('setUnreachable fails streams with CONNECTION_LOST, with or without TLS', async () => {
     for (const tls of [undefined, serverTls]) {
-      bed = new GrpcFixture(tls === undefined ? {} : { tls });
-      bed.server.stream(chat, (stream) => {
+      fixture = new GrpcFixture(tls === undefined ? {} : { tls });
+      fixture.server.stream(chat, (stream) => {
         stream.send(text('hello'));
         return { onMessage: () => undefined, onClose: () => undefined };
       });
-      await bed.start();
+      await fixture.start();
       const options = tls === undefined ? {} : { tls: () => trusting };
       const connector = new GrpcConnector({ clock: realClock, ...options });
-      const channel = connector.connect(`127.0.0.1:${bed.port}`, 'test');
+      const channel = connector.connect(`127.0.0.1:${fixture.port}`, 'test');
       const ended = new Promise((onClose) => {
-        channel.stream(chat, { onMessage: () => bed.server.setUnreachable(true), onClose });
+        channel.stream(chat, { onMessage: () => fixture.server.setUnreachable(true), onClose });
       });
       expect(await ended).toMatchObject({ code: 'CONNECTION_LOST' });
       await channel.close();
-      await bed.close();
+      await fixture.close();
     }
   });
 
   it('uses renewed certificates for later connections without a restart', async () => {
     await start(serverTls);
     const trustingRenewed: ClientTls = { authority: pem('stranger-authority') };
-    expect(await ask(trustingRenewed)).toBe('CONNECTION_LOST not-written');
-    bed.server.reloadTls(renewedTls);
-    expect(await ask(trustingRenewed)).toBe('-');
-    expect(await ask(trusting)).toBe('CONNECTION_LOST not-written');
+    expect(await callEcho(trustingRenewed)).toBe('CONNECTION_LOST not-written');
+    fixture.server.reloadTls(renewedTls);
+    expect(await callEcho(trustingRenewed)).toBe('-');
+    expect(await callEcho(trusting)).toBe('CONNECTION_LOST not-written');
   });
 
-  it('keeps its connection where a client renews its certificate, and makes the next with the new one', async () => {
+  it('keeps the open connection when a client certificate is renewed, and uses it for the next', async () => {
     const clientAuthority = Buffer.concat([pem('authority'), pem('stranger-authority')]);
     let tls = alice;
     const connector = new GrpcConnector({ clock: realClock, tls: () => tls });
-    bed = new GrpcFixture({ tls: { ...serverTls, clientAuthority } }, connector);
-    bed.server.unary(echo, async (_request, context) => text(context.certificateSubject ?? '-'));
-    const channel = await bed.start();
-    const who = () => channel.unary(echo, text('who'), { deadlineMs }).then(String, String);
-    expect(await who()).toContain('CN=alice');
-    tls = stranger;
-    expect(await who()).toContain('CN=alice');
-    bed.breakConnections();
-    await expect.poll(who).toBe(await ask(stranger));
+    fixture = new GrpcFixture({ tls: { ...serverTls, clientAuthority } }, connector);
+    fixture.server.unary(echo, async (_request, context) =>
+      text(context.certificateSubject ?? '-'),
+    );
+    const channel = await fixture.start();
+    const fetchSubject = () =>
+      channel.unary(echo, text('who'), { deadlineMs }).then(String, String);
+    expect(await fetchSubject()).toContain('CN=alice');
+    tls = untrusted;
+    expect(await fetchSubject()).toContain('CN=alice');
+    fixture.breakConnections();
+    await expect.poll(fetchSubject).toBe(await callEcho(untrusted));
   });
 
-  it('does not change whether clients need a certificate while it runs', async () => {
+  it('rejects a reload that would turn off mutual TLS', async () => {
     await start(mutualTls);
-    expect(() => bed.server.reloadTls(serverTls)).toThrow('without a restart');
-    expect(await ask(alice)).toBe('O=example,CN=alice');
+    expect(() => fixture.server.reloadTls(serverTls)).toThrow('without a restart');
+    expect(await callEcho(alice)).toBe('O=example,CN=alice');
   });
 });
 
-it('a channel that is closed ends a handshake that nobody answers: its process would wait for it', async () => {
+it('closing a gRPC channel aborts an unanswered TLS handshake', async () => {
   const silent = createServer().listen(0, '127.0.0.1');
   await once(silent, 'listening');
   const { port } = silent.address() as AddressInfo;
   const connector = new GrpcConnector({ clock: realClock, tls: () => trusting });
   const channel = connector.connect(`127.0.0.1:${port}`, 'test');
-  const answer = channel.unary(echo, text('who'), { deadlineMs }).catch(() => 'none');
+  const response = channel.unary(echo, text('who'), { deadlineMs }).catch(() => 'none');
   const [socket] = (await once(silent, 'connection')) as [Socket];
   await once(socket, 'data');
   const ended = once(
@@ -193,6 +204,6 @@ it('a channel that is closed ends a handshake that nobody answers: its process w
   );
   await channel.close();
   await ended;
-  expect(await answer).toBe('none');
+  expect(await response).toBe('none');
   silent.close();
 });

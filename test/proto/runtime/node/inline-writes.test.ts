@@ -7,65 +7,68 @@ import { scratch } from './scratch.ts';
 
 const small = [Buffer.from('in'), Buffer.from('line')];
 
-describe('on a real disk', () => {
-  /** The first of so many files, after each of them had its turn. */
-  async function firstOf(count: number, inlineBytesMax: number, mode: 'read' | 'write' = 'write') {
+describe('tryWriteInline on a real disk', () => {
+  /** Opens `count` files, attempts a write to each, and returns the first. */
+  async function openFiles(count: number, maxBytes: number, mode: 'read' | 'write' = 'write') {
     const { root, dispose } = await scratch();
-    const fs = nodeFileSystem({ maxInlineBytes: inlineBytesMax });
+    const fs = nodeFileSystem({ maxInlineBytes: maxBytes });
     const files: FileHandle[] = [];
     for (let at = 0; at < count; at++) files.push(await fs.open(`${root}/${at}`, 'create'));
     const file = await fs.open(`${root}/0`, mode);
     onTestFinished(async () => {
-      for (const one of [file, ...files]) await one.close();
+      for (const handle of [file, ...files]) await handle.close();
       await dispose();
     });
-    for (const one of [file, ...files]) one.tryWriteInline?.(small, 0);
+    for (const handle of [file, ...files]) handle.tryWriteInline?.(small, 0);
     return { file, path: `${root}/0` };
   }
 
   test.each([
-    { which: 'one of many files', count: 40, bytesMax: 6, isInline: true },
-    { which: 'one of few files', count: 10, bytesMax: 6, isInline: false },
-    { which: 'one of many that is too large', count: 40, bytesMax: 5, isInline: false },
-  ])('a write to $which is inline: $isInline', async ({ count, bytesMax, isInline }) => {
-    const { file, path } = await firstOf(count, bytesMax);
+    { which: 'a small write among many files', count: 40, maxBytes: 6, isInline: true },
+    { which: 'a small write among few files', count: 10, maxBytes: 6, isInline: false },
+    { which: 'a large write among many files', count: 40, maxBytes: 5, isInline: false },
+  ])('$which is inlined: $isInline', async ({ count, maxBytes, isInline }) => {
+    const { file, path } = await openFiles(count, maxBytes);
     expect(file.tryWriteInline?.(small, 0)).toBe(isInline ? 6 : 0);
     expect(readFileSync(path, 'utf8')).toBe(isInline ? 'inline' : '');
   });
 
-  test('an inline write that fails leaves it to the usual one to say why', async () => {
-    const { file, path } = await firstOf(40, 6, 'read');
+  test('returns 0 on failure and leaves the error to the asynchronous write', async () => {
+    const { file, path } = await openFiles(40, 6, 'read');
     expect(file.tryWriteInline?.(small, 0)).toBe(0);
     const failure = { errno: 'EBADF', operation: 'write', path };
     await expect(file.write(small, 0)).rejects.toMatchObject(failure);
   });
 });
 
-describe('where writes take time', () => {
+describe('InlineWrites with slow writes', () => {
   const hourMs = 3_600_000;
 
-  /** An hour in which a write is due every 10 ms: how many were inline, and what the loop lost by them. */
-  function hourOf(msOf: (write: number) => number) {
+  /** Simulates a write every 10 ms for an hour. Counts the inlined ones and the time they block. */
+  function simulateHour(durationMs: (write: number) => number) {
     let nowMs = 0;
     const inline = new InlineWrites({ now: () => nowMs }, 100);
-    const counts = { due: 0, made: 0, lostMs: 0 };
+    const counts = { due: 0, inlined: 0, blockedMs: 0 };
     for (; nowMs < hourMs; nowMs += 10, counts.due++) {
       if (!inline.allows(small, 100)) continue;
-      const ms = msOf(counts.made++);
+      const ms = durationMs(counts.inlined++);
       inline.timed(() => (nowMs += ms));
-      counts.lostMs += ms;
+      counts.blockedMs += ms;
     }
     return counts;
   }
 
-  test.each([2, 10, 200, 5_000])('a disk that takes %i ms costs a hundredth of the time', (ms) => {
-    const { made, lostMs } = hourOf(() => ms);
-    expect(lostMs).toBeLessThan(hourMs / 100);
-    expect(made, 'it is tried again').toBeGreaterThan(1);
-  });
+  test.each([2, 10, 200, 5_000])(
+    'blocks the event loop for under 1 percent of the time when writes take %i ms',
+    (ms) => {
+      const { inlined, blockedMs } = simulateHour(() => ms);
+      expect(blockedMs).toBeLessThan(hourMs / 100);
+      expect(inlined, 'inlining resumes after the cooldown').toBeGreaterThan(1);
+    },
+  );
 
-  test('a process that is put aside now and then goes on', () => {
-    const { due, made } = hourOf((write) => (write % 20 === 0 ? 12 : 0.1));
-    expect(made).toBe(due);
+  test('keeps inlining when the process is only occasionally preempted', () => {
+    const { due, inlined } = simulateHour((write) => (write % 20 === 0 ? 12 : 0.1));
+    expect(inlined).toBe(due);
   });
 });

@@ -1,0 +1,42 @@
+/** Safe ways to close HTTP/2 connections and streams, working around Node's http2 module. */
+
+import { Writable } from 'node:stream';
+import type { Clock } from '../../../runtime/clock.ts';
+
+export interface ClosingSocket {
+  readonly destroyed: boolean;
+  destroy(): unknown;
+  once(event: 'close', listener: () => void): unknown;
+}
+
+const lingerMs = 1_000;
+
+/**
+ * Destroys the socket unless it closes within `lingerMs`. A closing HTTP/2 session waits for its
+ * peer, which takes about 15 minutes if packets are dropped, and forever if the peer is frozen.
+ */
+export function linger(socket: ClosingSocket, clock: Clock): void {
+  if (socket.destroyed) return;
+  const timer = clock.after(lingerMs, () => socket.destroy());
+  socket.once('close', () => timer.cancel());
+}
+
+/**
+ * Calls `reset`, which must close the stream, from an immediate.
+ *
+ * Microtasks run inside the callbacks of Node's HTTP/2 parser, and a reset makes Node send at once.
+ * Inside the callback for a stream that the peer has reset, Node 20.20 then sends empty frames
+ * until it runs out of memory, or aborts.
+ */
+export function resetSoon(stream: object, reset: () => void): void {
+  setImmediate(() => (stream instanceof Writable ? resetBeforeEnd(stream, reset) : reset()));
+}
+
+/** Node would send END_STREAM a tick before the reset, which looks like a complete request. */
+function resetBeforeEnd(stream: Writable, reset: () => void): void {
+  const end = stream.end.bind(stream);
+  stream.end = () => stream;
+  reset();
+  stream.end = end;
+  if (!stream.destroyed && !stream.writableEnded) stream.end();
+}

@@ -1,0 +1,186 @@
+/**
+ * Access to the HTTP/2 servers, sessions and streams inside a grpc-js 1.14 server, for the controls
+ * that it has no options for (see README.md).
+ *
+ * Private fields are feature-detected. If one is missing, the server logs a warning and runs with
+ * the library's defaults.
+ */
+import type {
+  Server,
+  ServerInterceptingCall,
+  ServerInterceptingCallInterface,
+  ServerInterceptor,
+} from '@grpc/grpc-js';
+import type { Clock } from '../../../runtime/clock.ts';
+import type { Listener } from '../../../runtime/node/connection-limits.ts';
+import type { RemoteEnd } from '../../../runtime/node/tls.ts';
+import { type ClosingSocket, linger } from './http2-teardown.ts';
+import { dropOversizedTimeout } from './timeouts.ts';
+
+/** The TLS side of a listening server. A plaintext server never emits this event. */
+export interface TlsEvents {
+  on(
+    event: 'tlsClientError',
+    listener: (error: Error, socket: RemoteEnd & { readonly authorizationError?: unknown }) => void,
+  ): unknown;
+}
+
+/** The part of `Http2Session` that is used here. */
+interface ServerSession {
+  readonly socket?:
+    | {
+        readonly encrypted?: boolean;
+        resetAndDestroy?(): unknown;
+        /** Returns the real socket, which the session otherwise hides behind a proxy. */
+        once(event: 'close', listener: () => void): ClosingSocket;
+      }
+    | undefined;
+  readonly state?: { readonly effectiveLocalWindowSize?: number } | undefined;
+  setLocalWindowSize?(bytes: number): void;
+  destroy(...given: readonly unknown[]): void;
+  goaway(code?: number, lastStreamId?: number): void;
+  once(event: 'goaway', listener: () => void): unknown;
+}
+
+/** The part of `ServerHttp2Stream` that is used here. */
+export interface ServerHttp2Stream {
+  /** Undefined once the stream is destroyed. */
+  readonly session?: Pick<ServerSession, 'destroy'> | undefined;
+  readonly destroyed: boolean;
+  readonly closed: boolean;
+  /** The peer reset the stream, or the connection broke, before this side ended. */
+  readonly aborted: boolean;
+  /** Bytes written but not yet sent. */
+  readonly writableLength: number;
+  close(code: number): void;
+  once(event: 'wantTrailers' | 'close', listener: () => void): unknown;
+  on(event: 'data', listener: (chunk: Buffer) => void): unknown;
+}
+
+type StreamListener = (stream: ServerHttp2Stream, headers: Record<string, unknown>) => void;
+
+type Http2Server = Listener &
+  TlsEvents & {
+    on(event: 'session', listener: (session: ServerSession) => void): unknown;
+    prependListener(event: 'stream', listener: StreamListener): unknown;
+  };
+
+interface Internals {
+  commonServerOptions?: { settings?: Record<string, unknown> };
+  http2Servers?: Map<Http2Server, unknown>;
+}
+
+/**
+ * Creates an interceptor that takes over every call, bypassing the Node streams of grpc-js. For a
+ * bidirectional method, grpc-js only ever calls `start` on the object that an interceptor returns.
+ */
+export function takeOverCalls(
+  createTransport: (path: string, call: ServerInterceptingCallInterface) => { start(): void },
+): ServerInterceptor {
+  return (method, call) => createTransport(method.path, call) as unknown as ServerInterceptingCall;
+}
+
+/** Registers a path for `takeOverCalls`: bidirectional, raw bytes, and a handler that never runs. */
+export function registerRawMethod(server: Server, path: string): void {
+  const identity = (bytes: Buffer): Buffer => bytes;
+  server.register(path, () => {}, identity, identity, 'bidi');
+}
+
+/**
+ * Sets the per-stream receive window. A server ignores `grpc-node.flow_control_window` and would
+ * use 64 KiB. Call this before listening. Returns false if the private field is missing.
+ */
+export function setStreamWindow(server: Server, bytes: number): boolean {
+  const { commonServerOptions } = server as unknown as Internals;
+  if (typeof commonServerOptions !== 'object') return false;
+  commonServerOptions.settings = { ...commonServerOptions.settings, initialWindowSize: bytes };
+  return true;
+}
+
+interface SessionHooks {
+  onServer(server: Listener & TlsEvents): void;
+  readonly windowBytes: number;
+  onSession(session: ServerSession): void;
+  /** Called synchronously before grpc-js sees the stream. */
+  onStream: StreamListener;
+}
+
+/** Installs the hooks on a listening server. Returns the names of any missing private fields. */
+export function hookSessions(server: Server, hooks: SessionHooks): string[] {
+  const { http2Servers } = server as unknown as Internals;
+  if (!(http2Servers instanceof Map) || http2Servers.size === 0) return ['http2Servers'];
+  for (const http2Server of http2Servers.keys()) {
+    hooks.onServer(http2Server);
+    http2Server.prependListener('stream', hooks.onStream);
+    http2Server.prependListener('stream', (_stream, headers) => dropOversizedTimeout(headers));
+    http2Server.on('session', (session) => {
+      session.setLocalWindowSize?.(hooks.windowBytes);
+      hooks.onSession(session);
+    });
+  }
+  return [];
+}
+
+/** Tracks the open HTTP/2 sessions of a server and makes sure that their sockets get closed. */
+export class SessionTracker {
+  readonly #clock: Clock;
+  readonly #open = new Set<ServerSession>();
+
+  #isUnreachable = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  /** The receive window of each open connection. */
+  windows(): number[] {
+    return [...this.#open].map((session) => session.state?.effectiveLocalWindowSize ?? 0);
+  }
+
+  /** While set, resets all existing and new connections. */
+  setUnreachable(isUnreachable: boolean): void {
+    this.#isUnreachable = isUnreachable;
+    if (isUnreachable) for (const session of [...this.#open]) reset(session);
+  }
+
+  add(session: ServerSession): void {
+    if (this.#isUnreachable) return reset(session);
+    const socket = session.socket?.once('close', () => this.#open.delete(session));
+    if (socket === undefined) return;
+    this.#open.add(session);
+    session.once('goaway', () => patchGoawayReply(session));
+    // A keepalive timeout calls `destroy`, and no event reports that until the socket has closed.
+    const destroy = session.destroy.bind(session);
+    session.destroy = (...args) => {
+      // Node calls this again for each stream of the session, but one linger timer is enough.
+      session.destroy = destroy;
+      destroy(...args);
+      linger(socket, this.#clock);
+    };
+  }
+}
+
+/** Resets the connection. A graceful close would make the calls look deliberately ended. */
+function reset(session: ServerSession): void {
+  const { socket } = session;
+  // `resetAndDestroy` throws on a TLS socket.
+  if (socket?.encrypted !== true) socket?.resetAndDestroy?.();
+  session.destroy();
+}
+
+const maxStreamId = 2 ** 31 - 1;
+
+/**
+ * Prevents a remotely triggered crash in Node 20.20. Node replies to a GOAWAY with its own, which
+ * frees all later streams when it is sent. If such a stream arrives first, Node sends the reply
+ * from inside the parser, which then writes to the freed stream. With the maximum stream ID, the
+ * reply frees nothing, and Node still rejects new streams.
+ */
+function patchGoawayReply(session: ServerSession): void {
+  const goaway = session.goaway.bind(session);
+  session.goaway = (code) => goaway(code, maxStreamId);
+}
