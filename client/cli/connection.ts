@@ -1,6 +1,8 @@
 /** The connection options of the CLI, and the client that is created from them. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { nearestWord } from '../../proto/model/nearest-word.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
@@ -82,6 +84,8 @@ export async function withClient<Result>(
   try {
     using _outages = reportOutages(context, client);
     return await run(client);
+  } catch (caught) {
+    throw await addTopicSuggestion(client, caught);
   } finally {
     quorumCheck.cancel();
     await client.close();
@@ -99,6 +103,22 @@ async function warnIfNoController(
     output.note(
       'No controller is active. Metadata changes and leader elections are blocked until a majority of the voters is up.',
     );
+}
+
+/** Adds the most similar existing topic to an UNKNOWN_TOPIC error. Uses only cached metadata. */
+async function addTopicSuggestion({ admin }: Client, error: unknown): Promise<unknown> {
+  if (!(error instanceof HighwaterError) || error.code !== 'UNKNOWN_TOPIC') return error;
+  const { code, message, outcome, facts } = error;
+  const { topic } = facts;
+  if (topic === undefined) return error;
+  const names = (await admin.listTopics({ asTold: true })).map(({ name }) => name);
+  const nearest = nearestWord(topic, names);
+  if (nearest === undefined || nearest === topic) return error;
+  return new HighwaterError(code, `${message}. Did you mean "${nearest}"?`, {
+    cause: error,
+    outcome,
+    facts,
+  });
 }
 
 function loadTls(context: CommandContext): ClientTls | undefined {

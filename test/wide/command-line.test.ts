@@ -130,7 +130,7 @@ describe('input that is wrong', () => {
     const lines = '{"value":"a"}\n\n{"value":"b"}\n{"v":"c"}\n';
     const { code, err } = await typed('produce mended --format ndjson', lines);
     expect(code).toBe(2);
-    expect(err).toMatch(/^2 records were written before this:\n.*line 4: "v" is no field/);
+    expect(err).toMatch(/^2 records were written before this error:\n.*line 4: unknown field "v"/);
     expect(await json('consume mended')).toHaveLength(2);
   });
 });
@@ -140,11 +140,11 @@ describe('an election that an operator asks for', () => {
     await json('topic create led --assign 1,2');
     const none = await typed('cluster elect led/0 --leader 3');
     expect(none.code).toBe(2);
-    expect(none.err).toContain('they are on 1, 2');
+    expect(none.err).toContain('the replicas are on 1, 2');
     expect(await json('cluster elect led/0 --leader 2 --dry-run')).toEqual([
       { topic: 'led', partition: 0, leader: 1, wanted: 2, isInSync: true },
     ]);
-    expect((await typed('cluster elect led/0')).out).toBe('node 1 leads led/0 already\n');
+    expect((await typed('cluster elect led/0')).out).toBe('node 1 already leads led/0\n');
   });
 });
 

@@ -65,7 +65,7 @@ it('a copy that was under way counts with the records that it has', async () => 
     { node: 3, recordsLostAtLeast: 0 },
     { node: 4, recordsLostAtLeast: copied - 2 },
   ]);
-  expect((await type('t/0 --unclean')).out).toContain('node 3 leads t/0 now');
+  expect((await type('t/0 --unclean')).out).toContain('node 3 now leads t/0');
 });
 
 it('also where the topic goes on with the longest log by itself', async () => {
@@ -125,7 +125,7 @@ it('an unclean election that is needed no more says so, and moves nothing', asyn
   for (const line of ['t/0 --unclean', 't/0 --unclean --dry-run'])
     expect(await type(line)).toMatchObject({
       code: 0,
-      out: expect.stringContaining('node 3 leads t/0 already') as string,
+      out: expect.stringContaining('node 3 already leads t/0') as string,
     });
 });
 
@@ -151,7 +151,7 @@ it('a compacted log that was emptied to be copied anew does not count with the e
     { node: 3, recordsLostAtLeast: 32 - storedAt(second.id) },
     { node: 4, recordsLostAtLeast: 0 },
   ]);
-  expect((await type('t/0 --unclean')).out).toContain('node 4 leads t/0 now');
+  expect((await type('t/0 --unclean')).out).toContain('node 4 now leads t/0');
 });
 
 it('a lone survivor is said to be below the minimum, and what is advised ends that', async () => {
@@ -162,7 +162,7 @@ it('a lone survivor is said to be below the minimum, and what is advised ends th
   third.start();
   await time.advance(4_000);
   const { out, err } = await type('t/0 --unclean');
-  expect(out).toContain('node 4 leads t/0 now');
+  expect(out).toContain('node 4 now leads t/0');
   const advice = /fewer than min.insync.replicas \(2\).* highwater topic alter (t \S+ \S+) /.exec(
     err,
   );
@@ -193,7 +193,7 @@ it('nor does one that its follower has emptied after an unclean election count w
   first.kill();
   second.start();
   await time.advance(4_000);
-  expect((await type('t/0 --unclean')).out).toContain('node 3 leads t/0 now');
+  expect((await type('t/0 --unclean')).out).toContain('node 3 now leads t/0');
   first.start();
   await time.runUntil(() => storedAt(first.id) > 0 && storedAt(first.id) < 30, 20_000);
   second.loseDisk();
@@ -207,5 +207,5 @@ it('nor does one that its follower has emptied after an unclean election count w
   first.restart();
   await time.advance(4_000);
   expect(await preview()).toMatchObject(ranked());
-  expect((await type('t/0 --unclean')).out).toContain('node 4 leads t/0 now');
+  expect((await type('t/0 --unclean')).out).toContain('node 4 now leads t/0');
 });

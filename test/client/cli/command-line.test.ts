@@ -150,9 +150,9 @@ describe('runCommandLine', () => {
       const { code, err } = await run(...line.split(' '));
       expect(code).toBe(3);
       expect(err).toContain('9092');
-      if (err.includes(`none of 127.0.0.1:1 answered within ${timeoutMs} ms [CONN`)) continue;
+      if (err.includes(`could not connect to 127.0.0.1:1 within ${timeoutMs} ms [CONN`)) continue;
       expect(err).toMatch(
-        /none of 127\.0\.0\.1:1 answered: connect ECONNREFUSED 127\.0\.0\.1:1 \[CONN/,
+        /could not connect to 127\.0\.0\.1:1: connect ECONNREFUSED 127\.0\.0\.1:1 \[CONN/,
       );
       return;
     }

@@ -36,7 +36,7 @@ describe('CLI connection errors', () => {
     cluster = new FakeCluster();
     for (const id of [1, 2, 3]) cluster.hang(id);
     const { code, err } = await runSimulated(cluster, command, '');
-    expect(err).toMatch(/none of .* answered[\s\S]*Check that a broker listens/);
+    expect(err).toMatch(/could not connect to .*[\s\S]*Check that a broker listens/);
     expect(code).toBe(3);
   });
 
@@ -44,7 +44,7 @@ describe('CLI connection errors', () => {
     cluster = new FakeCluster();
     for (const id of [1, 2, 3]) cluster.hang(id);
     const { code, err } = await runSimulated(cluster, command, '--timeout 200');
-    expect(err).toMatch(/none of .* answered within 200 ms \[CONNECTION_LOST\]/);
+    expect(err).toMatch(/could not connect to .* within 200 ms \[CONNECTION_LOST\]/);
     expect(code).toBe(3);
   });
 });
@@ -83,19 +83,21 @@ async function connectWith(authority: string, certificate?: string): Promise<str
 describe('CLI TLS errors', () => {
   it('points to --tls-cert when the client certificate is rejected', async () => {
     const output = await connectWith('authority', 'stranger');
-    expect(output).toMatch(/certificate has expired or is of an authority.*\n.*--tls-cert/);
-    expect(output).not.toMatch(/wants TLS|--tls-ca/);
+    expect(output).toMatch(
+      /certificate has not expired, that the broker trusts its authority.*\n.*--tls-cert/,
+    );
+    expect(output).not.toMatch(/requires TLS|--tls-ca/);
   });
 
   it('points to --tls-cert when a required client certificate is missing', async () => {
     const output = await connectWith('authority');
-    expect(output).toMatch(/asks for a certificate of this client.*\n.*--tls-cert/);
+    expect(output).toMatch(/requires a client certificate.*\n.*--tls-cert/);
     expect(output).not.toMatch(/SSL routines|--tls-ca/);
   });
 
   it('points to --tls-ca when the broker certificate is not trusted', async () => {
     const output = await connectWith('stranger-authority', 'alice');
-    expect(output).toMatch(/does not accept the certificate of what answers there.*\n.*--tls-ca/);
+    expect(output).toMatch(/does not accept the certificate of the server.*\n.*--tls-ca/);
     expect(output).not.toMatch(/--tls-cert/);
   });
 
@@ -108,7 +110,7 @@ describe('CLI TLS errors', () => {
   });
 
   it('treats empty certificate variables as unset', async () => {
-    expect(await connectWith('authority', '')).toMatch(/asks for a certificate of this client/);
+    expect(await connectWith('authority', '')).toMatch(/requires a client certificate/);
   });
 
   it('rejects an empty CA variable instead of disabling TLS', async () => {

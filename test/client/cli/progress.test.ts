@@ -101,7 +101,7 @@ describe('reportOutages', () => {
 
   it('reports the start and the end of an outage once each', async () => {
     expect(await stderrDuringOutage(1, 2, 3)).toMatch(
-      /^no broker is reachable: b\d:\d+ does not answer \[CONNECTION_LOST\]; retrying\nreconnected to the cluster\n$/,
+      /^no broker is reachable: broker b\d:\d+ did not respond to a metadata request \[CONNECTION_LOST\]; retrying\nreconnected to the cluster\n$/,
     );
   });
 

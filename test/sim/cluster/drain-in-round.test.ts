@@ -49,7 +49,7 @@ it('it names a partition whose election waits for others that are down, and ends
   for (const id of [3, 4]) cluster.node(id)?.kill();
   await world.time.advance(2_000);
   const { code, err } = await drain(2);
-  expect(err).toContain('t/0: replicas on 3, 4, 2; in sync 2');
+  expect(err).toContain('t/0: replicas on 3, 4, 2; ISR 2');
   expect(code).toBe(1);
 });
 

@@ -62,9 +62,9 @@ it('shows all that wait, and elects none unless a silent node is given up', asyn
   expect(parsed(preview.out)).toMatchObject(
     ['a', 'a', 'a', 'b'].map((topic) => ({ topic, node: 4, storedEnd: 1 })),
   );
-  expect(preview.err).toContain('Node 3 has not answered for a/2:');
+  expect(preview.err).toContain('Node 3 has not responded for a/2:');
   const { code, err } = await type('--unclean');
-  expect(err).toContain('Node 2, 3 has not answered for a/0 and 3 more:');
+  expect(err).toContain('Node 2, 3 has not responded for a/0 and 3 more:');
   expect({ code, leaders: leaders() }).toEqual({ code: 1, leaders: [none, none, none, none] });
 });
 
@@ -109,7 +109,7 @@ it('does not elect another where the one that has most goes down after it has an
   );
   expect(cluster.partitions().map(({ state }) => state.leader)).toEqual([none]);
   expect(typed.code).toBe(1);
-  expect(typed.err).toContain('Node 3 has not answered for a/0:');
+  expect(typed.err).toContain('Node 3 has not responded for a/0:');
 });
 
 /** Holds up each request for an unclean election until something has happened. */
@@ -144,7 +144,7 @@ it('advises no change of the settings of __groups, which would be refused', asyn
   cluster.node(4)?.start();
   await time.advance(4_000);
   const { err } = await type('--unclean --without 2,3');
-  expect(err).toContain('__groups/0 has 1 of its replicas');
+  expect(err).toContain('__groups/0 has fewer live replicas (1)');
   expect(err.match(/topic alter \S+/g)).toEqual(['topic alter a']);
 });
 
@@ -155,7 +155,7 @@ it('says at once where no replica is there to be elected', async () => {
   await time.advance(4_000);
   const { code, err } = await type('--unclean --without 2,4');
   expect(code).toBe(1);
-  expect(err).toContain('No replica of a/0 and 2 more has answered');
+  expect(err).toContain('No replica of a/0 and 2 more has responded');
 });
 
 it('refuses what would be a guess', async () => {

@@ -19,12 +19,12 @@ it('gives up no node that was not named', async () => {
   const operator = { addresses: ['host-1:9092'], clientRuntime, run };
   const elect = (lost: string) =>
     runSimulated(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
-  expect((await elect('2')).err).toContain('broker 3,4 has not answered');
+  expect((await elect('2')).err).toContain('broker 3,4 has not responded');
   cluster.node(4)?.start();
   await world.time.advance(4_000);
-  expect((await elect('2')).err).toContain('broker 3 has not answered');
-  expect((await elect('2,3')).out).toContain('node 4 leads t/0 now');
-  expect((await elect('2')).out).toContain('node 4 leads t/0 already');
+  expect((await elect('2')).err).toContain('broker 3 has not responded');
+  expect((await elect('2,3')).out).toContain('node 4 now leads t/0');
+  expect((await elect('2')).out).toContain('node 4 already leads t/0');
 });
 
 function dropping(connector: RpcConnector): RpcConnector {

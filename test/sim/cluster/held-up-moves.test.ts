@@ -37,14 +37,14 @@ it('a dry run of an election says who has not answered, also where nobody has', 
     await time.advance(1_500);
   }
   const none = await type(clusterElectCommand, 't/0 --dry-run');
-  expect(none.out).not.toContain('There is a leader');
-  expect(none.err).toContain('t/0 has no leader, and node 2, 3 has not answered');
+  expect(none.out).not.toMatch(/Leadership would|transfer would/);
+  expect(none.err).toContain('t/0 has no leader, and node 2, 3 has not responded');
   cluster.node(3)?.loseDisk();
   cluster.node(3)?.start();
   await time.advance(2_000);
   const one = await type(clusterElectCommand, 't/0 --dry-run');
   expect(one.out).toContain('its storage may lack what it had');
-  expect(one.err).toContain('node 2 has not answered');
+  expect(one.err).toContain('node 2 has not responded');
 });
 
 it('an election without a leader says what it waits for, and an unclean one who leads now', async () => {
@@ -62,14 +62,14 @@ it('an election without a leader says what it waits for, and an unclean one who 
   expect((await type(clusterElectCommand, 't/0 --unclean --dry-run')).out).not.toContain('leads');
   const unclean = await type(clusterElectCommand, 't/0 --unclean');
   expect(unclean.code).toBe(0);
-  expect(unclean.err).toMatch(/^t\/0 has 1 of its replicas[^\n]*\n$/);
-  expect(unclean.out).toContain('node 3 leads t/0 now');
+  expect(unclean.err).toMatch(/^t\/0 has fewer live replicas \(1\)[^\n]*\n$/);
+  expect(unclean.out).toContain('node 3 now leads t/0');
 });
 
 it('an election ends when the node that was asked for leads', async () => {
   const { admin, run, type } = await clusterWith([2, 3, 4]);
   const elected = await type(clusterElectCommand, 't/0 --leader 3');
-  expect(elected).toEqual({ code: 0, out: 'node 3 leads t/0 now\n', err: '' });
+  expect(elected).toEqual({ code: 0, out: 'node 3 now leads t/0\n', err: '' });
   expect((await run(admin.describeTopic('t'))).partitions[0]?.leader).toBe(3);
 });
 
@@ -77,7 +77,7 @@ it('an election that another node has won fails, and says who leads', async () =
   const { cluster, type } = await clusterWith([2, 3, 4]);
   cluster.world.network.cut(nodeId(1), nodeId(3));
   const { code, out, err } = await type(clusterElectCommand, 't/0 --leader 3');
-  expect(err).toMatch(/^node 3 does not lead t\/0 after 10 s: node [24] does/);
+  expect(err).toMatch(/^node 3 did not become leader of t\/0 within 10 s: the leader is node [24]/);
   expect({ code, out }).toEqual({ code: 1, out: '' });
 });
 
@@ -88,31 +88,33 @@ it('a change that waits says so where no controller is active, and only there', 
   expect((await type(clusterElectCommand, 't/0 --leader 3')).err).not.toContain('controller');
   cluster.node(1)?.kill();
   const { err } = await type(clusterReassignCommand, 't/0 4');
-  expect(err).toMatch(/^No controller is active.* waits/);
+  expect(err).toMatch(/^No controller is active.* are blocked/);
 });
 
 it('a dry run of an election promises a hand-over only where there would be one', async () => {
   const { time, cluster, admin, run, type } = await clusterWith([2, 3, 4]);
   const dryRun = async (node: number) =>
     (await type(clusterElectCommand, `t/0 --leader ${node} --dry-run`)).out;
-  expect(await dryRun(3)).toContain('it hands over in order');
+  expect(await dryRun(3)).toContain('would be transferred without data loss');
   await run(admin.drain(3));
-  expect(await dryRun(3)).toContain('it would not hand over: node 3 is drained');
-  expect(await dryRun(2)).toContain('node 2 leads t/0 already');
+  expect(await dryRun(3)).toContain('would not be transferred: node 3 is drained');
+  expect(await dryRun(2)).toContain('node 2 already leads t/0');
   cluster.node(3)?.kill();
   await time.advance(1_500);
   await run(admin.drain(3, { undo: true }));
-  expect(await dryRun(3)).toContain('it would not hand over: node 3 is fenced');
+  expect(await dryRun(3)).toContain('would not be transferred: node 3 is fenced');
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
-  expect(await dryRun(4)).toContain('it would not hand over: node 4 is about to lose its replica');
+  expect(await dryRun(4)).toContain(
+    'would not be transferred: node 4 is about to lose its replica',
+  );
 });
 
 it('a move that is cancelled is not said to have begun', async () => {
   const { cluster, type } = await clusterWith([2]);
   cluster.world.network.cut(nodeId(2), nodeId(3));
-  expect((await type(clusterReassignCommand, 't/0 3')).out).toBe('t/0: the move has begun\n');
+  expect((await type(clusterReassignCommand, 't/0 3')).out).toBe('t/0: reassignment started\n');
   expect((await type(clusterReassignCommand, 't/0 --cancel')).out).toBe(
-    't/0: the move is taken back\n',
+    't/0: reassignment cancelled\n',
   );
 });
 
@@ -133,7 +135,7 @@ it('a drain ends where only a replica that is being dropped is in sync beside th
   await time.advance(1_500);
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   const { code, err } = await type(clusterDrainCommand, '2');
-  expect(err).toContain('t/0: replicas on 2, 3, 4; in sync 2, 4');
+  expect(err).toContain('t/0: replicas on 2, 3, 4; ISR 2, 4');
   expect(code).toBe(1);
 });
 
@@ -144,10 +146,10 @@ it('a removal and a spread end and say why where the disk that is to take a repl
   const { capacityBytes } = disk;
   disk.capacityBytes = disk.usedBytes;
   const { code, err } = await type(clusterRemoveCommand, '3');
-  expect(err).toContain('t/0: replicas on 2, 4, 3; waits for room on the disk of node 4');
+  expect(err).toContain('t/0: replicas on 2, 4, 3; is waiting for disk space on node 4');
   expect(code).toBe(1);
   const spread = await type(clusterSpreadCommand, '');
-  expect(spread.err).toContain('t/0: waits for room on the disk of node 4');
+  expect(spread.err).toContain('t/0 is waiting for disk space on node 4');
   expect(spread.code).toBe(1);
   disk.capacityBytes = capacityBytes;
   await time.advance(5_000);
@@ -173,7 +175,9 @@ it('a removal ends and says why where only a drained node could lead', async () 
   await run(admin.drain(3));
   await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
   const { code, err } = await type(clusterRemoveCommand, '2');
-  expect(err).toContain('t/0: replicas on 3, 2; waits for node 3 to lead, which is drained');
+  expect(err).toContain(
+    't/0: replicas on 3, 2; is waiting to transfer leadership to node 3, which is drained',
+  );
   expect(code).toBe(1);
 });
 
@@ -202,7 +206,7 @@ it('a removal ends and says why where a partition has no leader though all nodes
   cluster.node(2)?.start();
   await time.advance(3_000);
   const { code, err } = await type(clusterRemoveCommand, '2');
-  expect(err).toContain('has no leader: highwater cluster elect t/0 --dry-run');
+  expect(err).toContain('has no leader; run "highwater cluster elect t/0 --dry-run');
   expect(code).toBe(1);
 });
 
@@ -216,9 +220,9 @@ it('a spread says which partitions without a leader keep brokers from their shar
   await time.advance(3_000);
   for (const [line, code] of Object.entries({ '--dry-run': 0, '': 1 })) {
     const told = await type(clusterSpreadCommand, line);
-    expect(told.out).not.toContain('holds its share');
+    expect(told.out).not.toContain('are balanced');
     expect(told.err).toMatch(
-      /^Not every broker holds its share: ([tu]\/\d+,? ){5}and \d more cannot move without a leader/,
+      /^The cluster is not balanced: ([tu]\/\d+,? ){5}and \d more cannot be reassigned without a leader/,
     );
     expect(told.code).toBe(code);
   }
@@ -240,7 +244,7 @@ it('a removal whose new replica cannot reach the leader says once whom it waits 
   network.cutBoth(nodeId(2), nodeId(4));
   time.clockFor('repair').after(30_000, () => network.healAll());
   const { code, err } = await type(clusterRemoveCommand, '3');
-  expect(err.match(/t\/0, led by node 2, waits for a move: 4 to catch up/g)).toHaveLength(1);
+  expect(err.match(/t\/0 \(leader 2\) is waiting for a move: 4 to catch up/g)).toHaveLength(1);
   expect(err).toContain('link-failed');
   expect(code).toBe(0);
 });

@@ -31,7 +31,7 @@ it('cluster elect waits for the hand-over where its broker had not heard of the 
   await run(client.admin.elect(first, { leader: 3 }));
   await time.runUntil(() => states()[0]?.leader === 3, 1_000);
   const told = await typed(clusterElectCommand, 't/0 --leader 2');
-  expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 now\n' });
+  expect(told).toMatchObject({ code: 0, out: 'node 2 now leads t/0\n' });
 });
 
 it('cluster elect takes back a hand-over away from the node that is to lead', async () => {
@@ -40,7 +40,7 @@ it('cluster elect takes back a hand-over away from the node that is to lead', as
   void client.admin.elect(first, { leader: 3 });
   await time.runUntil(() => states()[0]?.successor === 3, 1_000);
   const told = await typed(clusterElectCommand, 't/0 --leader 2');
-  expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 already\n' });
+  expect(told).toMatchObject({ code: 0, out: 'node 2 already leads t/0\n' });
   await time.advance(3_000);
   expect(states()).toMatchObject([{ leader: 2, successor: undefined }]);
   await run(client.producer().send({ ...first, value: 'v' }));
@@ -67,7 +67,7 @@ it('cluster spread plans again where a move that it counted on is cancelled', as
   });
   const { code, err } = await typed(clusterSpreadCommand, '');
   expect(err).toMatch(
-    /^t\/0: on its way to 4 already\nt\/0: taken back or replaced; it is on 2, 0 left\n/,
+    /^t\/0: already being reassigned to 4\nt\/0: cancelled or superseded; replicas are 2, 0 left\n/,
   );
   expect(code).toBe(0);
   expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
@@ -81,7 +81,7 @@ it('cluster remove ends where the removal was turned into a drain between two lo
     void client.admin.drain(2, { undo: true }).then(() => client.admin.drain(2));
   });
   const { code, err } = await typed(clusterRemoveCommand, '2');
-  expect(err).toContain('Somebody has ended the removal');
+  expect(err).toContain('The removal was cancelled by another client');
   expect(code).toBe(1);
 });
 

@@ -41,7 +41,7 @@ it('the command that a refusal suggests is for that partition, and gives up no n
   expect(refused.code).toBe(1);
   const suggested = 't/0 --unclean --leader 4 --without 3';
   expect(refused.err).toContain(`highwater cluster elect ${suggested}`);
-  expect((await elect(suggested)).err).toContain('broker 2 has not answered, and is not given up');
+  expect((await elect(suggested)).err).toContain('expected candidate broker 2 has not responded');
   expect(state()?.leader).toBeUndefined();
   expect(await elect(`${suggested},2`)).toMatchObject({ code: 0 });
   expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });

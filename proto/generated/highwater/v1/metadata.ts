@@ -104,8 +104,8 @@ export interface MetadataUpdate {
   readonly controller?: NodeId | undefined;
   /** Whether `Partition.adding` and `Partition.removing` are populated. False from older brokers. */
   readonly tellsMoves: boolean;
-  /** More parts follow. Buffer `topics` and `deleted_topics`, and apply them with the next message
-   * that is not continued. A topic may appear in several parts with different partitions. */
+  /** More messages follow. Buffer `topics` and `deleted_topics`, and apply them with the next message
+   * that is not continued. A topic may appear in several messages with different partitions. */
   readonly isContinued: boolean;
 }
 

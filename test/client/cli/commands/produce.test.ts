@@ -206,8 +206,16 @@ describe('highwater produce', () => {
       await new Promise(() => undefined);
     }
     const host = { stdin: following(), signal: stop.signal };
-    const { code, err } = await runSimulated(cluster, produceCommand, 'cpoy', host);
-    expect(err).toMatch(/and 1 not acknowledged:\n.*\[UNKNOWN_TOPIC]/);
+    const { code, err } = await runSimulated(cluster, produceCommand, 'copy --partition 7', host);
+    expect(err).toMatch(/and 1 were not acknowledged:\n.*\[UNKNOWN_PARTITION]/);
+    expect(code).toBe(1);
+  });
+
+  it('suggests a similar name for an unknown topic', async () => {
+    const { code, err } = await runSimulated(cluster, produceCommand, 'ordrs', 'a\n');
+    expect(err).toBe(
+      'highwater command: topic "ordrs" does not exist. Did you mean "orders"? [UNKNOWN_TOPIC]\n',
+    );
     expect(code).toBe(1);
   });
 
