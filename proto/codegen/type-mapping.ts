@@ -75,7 +75,9 @@ export interface MessageLayout {
   readonly name: string;
   readonly plain: readonly Field[];
   readonly unions: readonly OneOf[];
-  /** The field annotated `@parts`, whose buffers are sent without copying. Always the last field. */
+  /**
+   * The field annotated `@parts`, whose buffers are sent without copying. Always the last field.
+   */
   readonly parts: Field | undefined;
 }
 

@@ -7,8 +7,8 @@ export interface BackoffPolicy {
   /** The value at which the ceiling stops growing. */
   readonly maxMs: number;
   /**
-   * `full` draws a delay between `minMs` and the ceiling; `equal` draws it from the upper half below
-   * the ceiling.
+   * `full` draws a delay between `minMs` and the ceiling; `equal` draws it from the upper half
+   * below the ceiling.
    *
    * @defaultValue 'full'
    */

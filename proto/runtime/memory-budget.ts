@@ -3,8 +3,8 @@
  * per-call limit alone protects little, because one connection can open hundreds of calls.
  *
  * The unit is the owner's choice: bytes, or a count of similarly sized objects. So is the overflow
- * policy. Charging an account always succeeds; the owner then reads the totals and pauses or rejects
- * work, or passes `onOverflow` to have the budget evict calls.
+ * policy. Charging an account always succeeds; the owner then reads the totals and pauses or
+ * rejects work, or passes `onOverflow` to have the budget evict calls.
  */
 export class MemoryBudget {
   /** The node-wide limit. Infinite for a budget that is only limited per connection or per call. */

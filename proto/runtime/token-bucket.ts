@@ -75,8 +75,8 @@ export class TokenBucket {
   }
 
   /**
-   * Resolves pending `take` calls and abandons `whenAvailable` callbacks. At a low rate, their timers
-   * could keep the process alive for minutes.
+   * Resolves pending `take` calls and abandons `whenAvailable` callbacks. At a low rate, their
+   * timers could keep the process alive for minutes.
    */
   close(): void {
     this.#isClosed = true;

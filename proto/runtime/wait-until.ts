@@ -17,8 +17,8 @@ export interface WaitOptions {
 }
 
 /**
- * Resolves to true once `condition` holds, or to false if it still does not at the deadline. Rejects
- * if `condition` throws. Leaves no timer or listener behind.
+ * Resolves to true once `condition` holds, or to false if it still does not at the deadline.
+ * Rejects if `condition` throws. Leaves no timer or listener behind.
  *
  * The first check is synchronous. Later checks never run inside `wake`, so a notifier may call it
  * in the middle of a state change.

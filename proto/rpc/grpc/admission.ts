@@ -53,7 +53,8 @@ export class CallAdmission {
   /** Must be called for every new HTTP/2 stream, including those that grpc-js rejects itself. */
   onStream({ session }: ServerHttp2Stream): void {
     if (session === undefined || this.#authenticated.has(session)) return;
-    // By the next microtask, grpc-js has processed the headers and `admit` has had its chance to run.
+    // By the next microtask, grpc-js has processed the headers and `admit` has had its chance to
+    // run.
     queueMicrotask(() => this.#checkForFlood(session));
   }
 

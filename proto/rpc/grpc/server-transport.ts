@@ -6,7 +6,7 @@ import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { totalLength } from '../../model/buffer-retention.ts';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { type BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
+import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 import { errorToStatus, type RpcStatus } from '../status.ts';
@@ -16,7 +16,7 @@ import type {
   ServerTransport,
   ServerTransportListener,
 } from '../transport.ts';
-import { CallAdmission } from './admission.ts';
+import type { CallAdmission } from './admission.ts';
 import { DroppableWork, type Schedule } from './call-scheduler.ts';
 import { metadataToHeaders, statusToTrailers, toGrpcStatusCode } from './metadata.ts';
 import { CompressionFlags, type Decompress } from './shims/decompression.ts';

@@ -33,12 +33,7 @@ export function limitConnections(
   server: Listener,
   options: ConnectionLimits,
 ): ReadonlySet<Connection> {
-  const {
-    maxConnections: connectionsMax,
-    maxConnectionsPerAddress: addressMax,
-    name,
-    logger,
-  } = options;
+  const { maxConnections, maxConnectionsPerAddress, name, logger } = options;
   const event = `${name}-connection-refused`;
   const byAddress = new Map<string, number>();
   const open = new Set<Connection>();
@@ -50,17 +45,17 @@ export function limitConnections(
     const count = (byAddress.get(address) ?? 1) - 1;
     if (count === 0) byAddress.delete(address);
     else byAddress.set(address, count);
-    if (count <= addressMax / 2) loggedAddresses.delete(address);
-    if (open.size <= connectionsMax / 2) hasLoggedFull = false;
+    if (count <= maxConnectionsPerAddress / 2) loggedAddresses.delete(address);
+    if (open.size <= maxConnections / 2) hasLoggedFull = false;
   };
-  server.maxConnections = connectionsMax;
+  server.maxConnections = maxConnections;
   server.on('connection', (socket) => {
     const address = socket.remoteAddress ?? 'unknown';
     const count = (byAddress.get(address) ?? 0) + 1;
     open.add(socket);
     byAddress.set(address, count);
     socket.once('close', () => onClose(socket, address));
-    if (count <= addressMax) return;
+    if (count <= maxConnectionsPerAddress) return;
     socket.destroy();
     if (loggedAddresses.has(address)) return;
     loggedAddresses.add(address);

@@ -40,7 +40,7 @@ const defaultThreadPoolSize = 4;
  * fsync blocks a thread, and the rest must stay free for reads, writes and DNS (rule B5.9).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  const { threadPoolSize = defaultThreadPoolSize, maxInlineBytes: maxInlineBytes = 0 } = options;
+  const { threadPoolSize = defaultThreadPoolSize, maxInlineBytes = 0 } = options;
   const syncPermits = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
   return new NodeFileSystem(syncPermits, new InlineWrites(nodeClock, maxInlineBytes));
 }

@@ -43,10 +43,10 @@ export function clockConformance(make: () => ClockUnderTest): void {
       void Promise.resolve()
         .then(() => undefined)
         .then(() => order.push('promise'));
-      order.push('turn');
+      order.push('tick');
     });
     await until(() => order.includes('soon'));
-    expect(order).toEqual(['turn', 'promise', 'soon']);
+    expect(order).toEqual(['tick', 'promise', 'soon']);
   });
 
   test('runs soon callbacks in scheduling order', async () => {

@@ -1,6 +1,6 @@
 /**
- * A binary heap of events ordered by (virtual time, sequence). The sequence makes the order total, so
- * that the same calls give the same trace.
+ * A binary heap of events ordered by (virtual time, sequence). The sequence makes the order total,
+ * so that the same calls give the same trace.
  */
 export interface QueuedEvent {
   /** An integer number of virtual microseconds. */

@@ -45,7 +45,9 @@ interface WriteInFlight {
 export class MemoryDisk {
   readonly tree = new DirectoryTree();
   readonly faults = new DiskFaults();
-  /** Bytes of all files together, holes included. Growth beyond it is a short write, then ENOSPC. */
+  /**
+   * Bytes of all files together, holes included. Growth beyond it is a short write, then ENOSPC.
+   */
   capacityBytes = 2 ** 40;
   latency: DiskLatency | undefined;
   /** Decides whether `tryWriteInline` succeeds. Only consulted while no faults are active. */

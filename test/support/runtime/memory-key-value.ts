@@ -82,7 +82,9 @@ export class MemoryKeyValueStorage {
     }
   }
 
-  /** Power loss. `drop` loses every unflushed commit; `random` keeps a prefix and tears `unsynced`. */
+  /**
+   * Power loss. `drop` loses every unflushed commit; `random` keeps a prefix and tears `unsynced`.
+   */
   crash(random: Random, mode: 'drop' | 'random' = 'random'): void {
     this.#end();
     for (const stored of this.#stores.values()) {

@@ -106,7 +106,9 @@ export class VirtualTime {
     return isReached;
   }
 
-  /** Runs events until the queue is empty; fails after `maxEvents`, since periodic timers never end. */
+  /**
+   * Runs events until the queue is empty; fails after `maxEvents`, since periodic timers never end.
+   */
   async runUntilIdle(maxEvents = 1_000_000): Promise<void> {
     const last = this.#executedCount + maxEvents;
     await this.#drive(() => {

@@ -80,7 +80,9 @@ export function takeOverCalls(
   return (method, call) => createTransport(method.path, call) as unknown as ServerInterceptingCall;
 }
 
-/** Registers a path for `takeOverCalls`: bidirectional, raw bytes, and a handler that never runs. */
+/**
+ * Registers a path for `takeOverCalls`: bidirectional, raw bytes, and a handler that never runs.
+ */
 export function registerRawMethod(server: Server, path: string): void {
   const identity = (bytes: Buffer): Buffer => bytes;
   server.register(path, () => {}, identity, identity, 'bidi');

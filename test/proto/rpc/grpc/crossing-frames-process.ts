@@ -3,7 +3,7 @@
  * Prints the stream ID and code of the first reset. Runs as a child process because it may hang.
  */
 import { connect } from 'node:net';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as tick } from 'node:timers/promises';
 import { GrpcServer } from '../../../../proto/rpc/grpc/server.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { realClock } from './grpc-fixture.ts';
@@ -34,7 +34,7 @@ socket.on('data', (chunk) => (received = Buffer.concat([received, chunk])));
 async function next(type: number): Promise<Buffer> {
   for (;;) {
     const end = received.length < 9 ? Number.POSITIVE_INFINITY : 9 + received.readUIntBE(0, 3);
-    if (end > received.length) await turn();
+    if (end > received.length) await tick();
     else {
       const frame = received.subarray(0, end);
       received = received.subarray(end);

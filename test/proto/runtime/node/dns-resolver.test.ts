@@ -7,7 +7,9 @@ import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 describe('DnsResolver', () => {
   afterEach(() => vi.restoreAllMocks());
 
-  /** Completes one lookup that takes `tookMs`. `resolveAfter` returns the number of real lookups. */
+  /**
+   * Completes one lookup that takes `tookMs`. `resolveAfter` returns the number of real lookups.
+   */
   async function afterLookup(tookMs: number, isFound = true) {
     const time = new VirtualTime();
     const clock = time.clockFor('node');
