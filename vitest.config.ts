@@ -22,7 +22,7 @@ const searches = [
   'test/broker/api/metadata-parts.test.ts',
   'test/broker/api/waiting-writes.test.ts',
   'test/client/admin/core/spread-plan.test.ts',
-  'test/controller/state/properties.test.ts',
+  'test/controller/state/core/properties.test.ts',
   'test/exhaustive/*.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/proto/codegen/bad-input.test.ts',

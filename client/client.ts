@@ -1,5 +1,5 @@
 /** The client: owns the connections and metadata for one cluster, and everything that uses them. */
-import { stayingReplicas } from '../proto/metadata/eligibility.ts';
+import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
@@ -130,7 +130,7 @@ export class Client implements AsyncDisposable {
    */
   replicasOf({ topic, partition }: PartitionRef): readonly number[] | undefined {
     const found = this.#context.metadata.view.topicsByName.get(topic)?.partitions[partition];
-    return found && stayingReplicas(found);
+    return found && targetReplicas(found);
   }
 
   /** Creates a producer, which shares this client's connections. */

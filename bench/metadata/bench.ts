@@ -178,7 +178,7 @@ function measureSnapshot(
   const written = performance.now();
   globalThis.gc?.();
   const heapBefore = process.memoryUsage().heapUsed;
-  const { image, refused } = replaySnapshot(controller.image.revision, records);
+  const { image, rejected: refused } = replaySnapshot(controller.image.revision, records);
   const read = performance.now();
   globalThis.gc?.();
   const heapBytes = process.memoryUsage().heapUsed - heapBefore;

@@ -2,19 +2,22 @@
  * The controller's own work without its quorum: decide, encode, replay, tell what changed; and one
  * subscriber that decodes and replays the same bytes, as each broker does.
  */
+
+import { fence } from '../../controller/state/core/brokers/fencing.ts';
+import { decideHeartbeat } from '../../controller/state/core/brokers/heartbeat.ts';
+import { decideRegistration } from '../../controller/state/core/brokers/registration.ts';
 import type { Outcome } from '../../controller/state/core/decision.ts';
-import { decideElections } from '../../controller/state/core/elections.ts';
-import { fence } from '../../controller/state/core/fencing.ts';
-import { decideHeartbeat } from '../../controller/state/core/heartbeat.ts';
-import { decideRegistration } from '../../controller/state/core/registration.ts';
-import { takeAnswers } from '../../controller/state/core/rounds.ts';
-import { decideCreateTopic } from '../../controller/state/core/topics.ts';
 import {
-  createUpkeep,
-  defaultUpkeep,
-  followImage,
-  type UpkeepState,
-} from '../../controller/state/core/upkeep.ts';
+  decideElections,
+  recordReports,
+} from '../../controller/state/core/elections/election-tracker.ts';
+import {
+  createMaintenanceState,
+  defaultMaintenanceOptions,
+  type MaintenanceState,
+  trackImage,
+} from '../../controller/state/core/maintenance.ts';
+import { decideCreateTopic } from '../../controller/state/core/topics/topics.ts';
 import { PromiseAnswersRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
@@ -35,7 +38,7 @@ export class SimulatedController {
   subscriber: MetadataImage = emptyImage;
   /** Bytes of all committed records. */
   bytes = 0;
-  readonly #upkeep: UpkeepState = createUpkeep(defaultUpkeep);
+  readonly #upkeep: MaintenanceState = createMaintenanceState(defaultMaintenanceOptions);
   #unpublished: { bytes: Uint8Array; at: MetadataImage['revision'] }[] = [];
   #topics = 0;
 
@@ -118,13 +121,13 @@ export class SimulatedController {
       const message = Buffer.concat(this.#answersOf(other.nodeId));
       elsewhereMs += performance.now() - asked;
       const { nodeId: from, brokerEpoch, answers } = PromiseAnswersRequest.decode(message);
-      const touched = takeAnswers(
-        this.#upkeep.rounds,
+      const touched = recordReports(
+        this.#upkeep.elections,
         this.image,
         { nodeId: from, brokerEpoch },
         answers,
       );
-      this.#commit(decideElections(this.#upkeep.rounds, this.image, touched, 0));
+      this.#commit(decideElections(this.#upkeep.elections, this.image, touched, 0));
     }
     this.publish();
     const moved = rounds - this.image.leaderlessCount;
@@ -134,8 +137,8 @@ export class SimulatedController {
   /** Gives the subscriber what was committed since. */
   publish(): void {
     for (const { bytes, at } of this.#unpublished) {
-      const { image, refused } = replay(this.subscriber, at, eachRecord(bytes));
-      if (refused !== undefined) throw new Error(refused.reason);
+      const { image, rejected: rejected } = replay(this.subscriber, at, eachRecord(bytes));
+      if (rejected !== undefined) throw new Error(rejected.reason);
       this.subscriber = image;
     }
     this.#unpublished = [];
@@ -161,14 +164,14 @@ export class SimulatedController {
   }
 
   #commit<Response>(outcome: Outcome<Response>): void {
-    if (outcome.kind === 'refused') throw new Error(outcome.message);
+    if (outcome.kind === 'rejected') throw new Error(outcome.message);
     if (outcome.records.length === 0) return;
     const bytes = encodeRecords(outcome.records);
     this.bytes += bytes.length;
     const at = revision(this.image.revision + 1);
-    const { image, refused } = replay(this.image, at, outcome.records);
-    if (refused !== undefined) throw new Error(refused.reason);
-    followImage(this.#upkeep, deltaBetween(this.image, image), 0);
+    const { image, rejected: rejected } = replay(this.image, at, outcome.records);
+    if (rejected !== undefined) throw new Error(rejected.reason);
+    trackImage(this.#upkeep, deltaBetween(this.image, image), 0);
     this.image = image;
     this.#unpublished.push({ bytes, at });
   }

@@ -8,9 +8,12 @@ import {
   type DescribeClusterResponse,
   type DescribeTopicResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { needsLeaving, stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import {
+  needsOutgoingReplicas,
+  partitionMinIsr,
+  targetReplicas,
+} from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
-import { minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../proto/metadata/records.ts';
 import { internalPrefix } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -146,7 +149,7 @@ async function describeTopic(
   const progress = await measuredProgressOf(hosted, time);
   const [first] = states;
   // The one default that depends on the topic is told as it applies there.
-  const minInsyncReplicas = String(first === undefined ? 1 : minimumOf(topic, first));
+  const minInsyncReplicas = String(first === undefined ? 1 : partitionMinIsr(topic, first));
   return {
     topicId,
     name,
@@ -184,10 +187,10 @@ function waitOf({ brokers }: MetadataImage, topic: TopicImage, state: PartitionS
     // Who has answered what is known to the controllers alone.
     return `${which}: cluster elect ${topic.name}/${partition} --dry-run tells what each replica has`;
   }
-  const staying = stayingReplicas(state);
+  const staying = targetReplicas(state);
   const inSync = staying.filter((node) => isr.includes(node));
   // Once the new replicas have caught up, nobody is dropped while too few of those that stay are in sync.
-  const isShort = removing.length > 0 && needsLeaving(topic, state);
+  const isShort = removing.length > 0 && needsOutgoingReplicas(topic, state);
   const behind = (adding.length === 0 && isShort ? staying : adding)
     .filter((node) => !isr.includes(node))
     .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));

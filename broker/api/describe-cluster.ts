@@ -3,8 +3,8 @@ import type {
   BrokerDescription,
   DescribeClusterResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
+import { isUnderReplicated, partitionMinIsr } from '../../proto/metadata/eligibility.ts';
 import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
-import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { MetadataSource } from './metadata-source.ts';
@@ -66,7 +66,7 @@ function countHealth(image: MetadataImage): {
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions.values()) {
       if (isUnderReplicated(partition)) underReplicatedPartitions++;
-      if (partition.isr.length < minimumOf(topic, partition)) underMinIsrPartitions++;
+      if (partition.isr.length < partitionMinIsr(topic, partition)) underMinIsrPartitions++;
     }
   }
   return { underReplicatedPartitions, underMinIsrPartitions };

@@ -10,8 +10,8 @@ import {
   metadataService,
   type WatchMetadataRequest,
 } from '../../proto/generated/highwater/v1/metadata.ts';
-import { hasForgotten } from '../../proto/metadata/forgotten-history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -190,7 +190,7 @@ class MetadataStream {
     if (this.#loads.unsent.total() >= limits.maxConnectionUpdateBytes) return this.#holdBack();
     // No change can say that partitions are gone from a topic, as those are that a lost quorum had added.
     const update =
-      this.#told === undefined || hasForgotten(this.#told, image)
+      this.#told === undefined || spansQuorumRecovery(this.#told, image)
         ? snapshotUpdate(image, this.#wanted, facts)
         : deltaUpdate(this.#told, image, this.#wanted, facts);
     // A client that holds a later revision takes nothing of an earlier one. Later changes told on top of

@@ -11,10 +11,10 @@ import {
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, type MetadataRecord } from '../../proto/metadata/records.ts';
 import {
-  type Replayed,
+  incompatibilityReason,
+  type ReplayResult,
   replay,
   replaySnapshot,
-  whyUnreadable,
 } from '../../proto/metadata/replay.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -186,15 +186,15 @@ export class MetadataFollower {
     this.#apply(replayed, { bytes, isSnapshot });
   }
 
-  #apply(replayed: Replayed, change: ImageChange): void {
-    const problem = whyUnreadable(replayed);
+  #apply(replayed: ReplayResult, change: ImageChange): void {
+    const problem = incompatibilityReason(replayed);
     if (problem !== undefined) return this.#options.onUnreadable(problem);
-    const { image, refused } = replayed;
-    if (refused !== undefined) {
+    const { image, rejected: rejected } = replayed;
+    if (rejected !== undefined) {
       this.#options.logger.error(
         'metadata-change-rejected',
         'Skipped an invalid committed metadata change. Every node skips it.',
-        { ...refused },
+        { ...rejected },
       );
     }
     this.#image = image;

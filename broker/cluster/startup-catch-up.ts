@@ -6,7 +6,11 @@
  * and those that a reassignment is adding, or is removing and no longer needs.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { electsFromInSync, isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
+import {
+  canElectFromIsr,
+  isLeaving,
+  needsOutgoingReplicas,
+} from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogKey } from '../storage/log-key.ts';
@@ -34,7 +38,7 @@ export class StartupCatchUp {
       const state = topic?.partitions.get(partition);
       if (topic === undefined || state === undefined) return false;
       if (!isBehind(topic, state, this.#self)) return false;
-      if (state.leader !== undefined || electsFromInSync(state)) this.#blockingCount++;
+      if (state.leader !== undefined || canElectFromIsr(state)) this.#blockingCount++;
       return true;
     });
   }
@@ -49,6 +53,6 @@ export class StartupCatchUp {
 function isBehind(topic: TopicImage, state: PartitionState, self: NodeId): boolean {
   const { replicas, isr, adding } = state;
   const isReassigning =
-    adding.includes(self) || (isLeaving(state, self) && !needsLeaving(topic, state));
+    adding.includes(self) || (isLeaving(state, self) && !needsOutgoingReplicas(topic, state));
   return replicas.includes(self) && !isr.includes(self) && !isReassigning;
 }

@@ -189,7 +189,11 @@ export class ControllerRole {
     whenActive(quorum, () => watch.onActive());
     const own = { nodeId, ...featureLevels };
     const voterLevels = trackVoterFeatureLevels(endpoint, own, () => quorum.status.voters);
-    const admin = createAdminHandlers({ rounds: watch.upkeep.rounds, random, voterLevels });
+    const admin = createAdminHandlers({
+      elections: watch.maintenance.elections,
+      random,
+      voterLevels,
+    });
     const voters = new VoterChanges({
       self: { nodeId, storageId },
       configuredVoters: options.quorum,

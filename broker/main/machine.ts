@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
-import type { RoundRules } from '../../controller/state/core/election-round.ts';
+import type { RoundRules } from '../../controller/state/core/elections/election.ts';
 import {
   createTcpNetwork,
   type LinkCredentials,

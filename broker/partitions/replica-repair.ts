@@ -11,7 +11,7 @@
  * version it lost, and the leader no longer has the mark that would delete it.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
+import { predatesUncleanElection } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { agreedEpoch } from '../replication/core/verified-epoch.ts';
@@ -65,7 +65,7 @@ export class ReplicaRepair {
     this.#refilling.add(logName(log.key));
     const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
     // It may have the only copy of what is lost. As a follower it cuts all of this log too, and keeps that aside.
-    if (isFromBeforeLoss(agreed, partition.uncleanEpoch) && !holdsDamage(log)) return;
+    if (predatesUncleanElection(agreed, partition.uncleanEpoch) && !holdsDamage(log)) return;
     // Deletes nothing, and waits for a deletion that is under way: that may take the start beyond the damage.
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;

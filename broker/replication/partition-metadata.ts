@@ -1,8 +1,13 @@
 /** From the metadata image to what one replica and its log want to know. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { isLeaving, isServing, mayJoinIsr } from '../../proto/metadata/eligibility.ts';
+import {
+  isLeaving,
+  isServing,
+  mayJoinIsr,
+  partitionMinIsr,
+  partitionSemiSyncReplicas,
+} from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
-import { minimumOf, semiSyncWanted } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
@@ -43,8 +48,8 @@ const lastReplicas = new WeakMap<readonly NodeId[], readonly ReplicaMetadata[]>(
 
 function settingsOf(topic: TopicImage, state: PartitionState): PartitionSettings {
   const { settings } = topic;
-  const minInsyncReplicas = minimumOf(topic, state);
-  const semiSyncReplicas = semiSyncWanted(topic, state);
+  const minInsyncReplicas = partitionMinIsr(topic, state);
+  const semiSyncReplicas = partitionSemiSyncReplicas(topic, state);
   const last = lastSettings.get(settings);
   if (last?.minInsyncReplicas === minInsyncReplicas && last.semiSyncReplicas === semiSyncReplicas)
     return last;

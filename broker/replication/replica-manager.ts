@@ -7,13 +7,13 @@
  * earlier process left and is not known, or was forgotten with a lost quorum, is set aside (rule 6.14).
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { hasForgotten } from '../../proto/metadata/forgotten-history.ts';
 import {
   type HostedPartition,
   type MetadataImage,
   partitionsOn,
   type TopicImage,
 } from '../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
@@ -106,7 +106,7 @@ export class ReplicaManager {
     const before = this.#image;
     if (before === undefined) return;
     this.#image = image;
-    this.#hasForgotten = hasForgotten(before, image);
+    this.#hasForgotten = spansQuorumRecovery(before, image);
     const added: LogKey[] = [];
     for (const { before: was, after: topic } of image.topics.changesSince(before.topics)) {
       if (topic !== undefined) {

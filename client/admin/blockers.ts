@@ -3,7 +3,7 @@
  * the client's metadata.
  */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
-import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
   effectiveMinIsr,
@@ -74,7 +74,7 @@ export function awaitedReplicas({ config }: TopicView, partition: Partition): re
   if (leader === undefined) return replicas;
   const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
   if (adding.length > 0) return behind(adding);
-  const staying = stayingReplicas(partition);
+  const staying = targetReplicas(partition);
   const inSync = staying.length - behind(staying).length;
   const settings = readTopicSettings(config);
   // The metadata does not show whether semi-sync is in use. Assume that it is: otherwise a
@@ -101,7 +101,7 @@ export function describeBlocker(
   const outOfSpace = fullDiskBlockers(topic, partition, fullNodes);
   if (outOfSpace.length > 0) return `is waiting for disk space on node ${outOfSpace.join(', ')}`;
   if (adding.length > 0 || !removing.includes(leader)) return undefined;
-  const successors = stayingReplicas(partition).filter(
+  const successors = targetReplicas(partition).filter(
     (node) => brokers.get(node)?.fenced === false,
   );
   const areDrained =
@@ -164,7 +164,7 @@ export function findBlockedLeaderships(
   };
   return [...topicsById.values()].flatMap(({ name, partitions }) =>
     partitions
-      .filter((state) => mayKeepLead(state, node, brokers.get(node)?.fenced !== false))
+      .filter((state) => mayRemainLeader(state, node, brokers.get(node)?.fenced !== false))
       // Count leaderless partitions too: their election may wait forever for a dead broker.
       .filter(
         (state) => state.leader === undefined || !state.isr.some((other) => mayLead(state, other)),

@@ -5,7 +5,7 @@
 
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -92,7 +92,7 @@ export async function listReassignments(
     topic.partitions.filter(isReassigning).map((partition) => ({
       topic: topic.name,
       partition: partition.partition,
-      replicas: stayingReplicas(partition),
+      replicas: targetReplicas(partition),
       waitsFor: fencedBlockers(view, topic, partition),
       waitsForRoom: fullDiskBlockers(topic, partition, fullNodes),
       hindrance: describeBlocker(view, topic, partition, fullNodes),
@@ -137,7 +137,7 @@ function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader)
       partitions.map((partition) => ({
         topic: name,
         partition: partition.partition,
-        replicas: stayingReplicas(partition),
+        replicas: targetReplicas(partition),
         canMove: hasSource(partition) && !isReassigning(partition),
       })),
     ),
@@ -200,7 +200,8 @@ export async function getLeavingProgress(
   return {
     // An unregistered broker has completed its removal.
     isLeaving: view.brokers.get(nodeId)?.draining !== false,
-    leadersLeft: partitions.filter((partition) => mayKeepLead(partition, nodeId, isFenced)).length,
+    leadersLeft: partitions.filter((partition) => mayRemainLeader(partition, nodeId, isFenced))
+      .length,
     withoutSuccessor: findBlockedLeaderships(view, nodeId),
     replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
     kept: findBlockedReplicas(view, nodeId, await findFullDisks(context.calls, view, limits)),

@@ -1,7 +1,6 @@
 /** Admin operations on topics. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
-import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
-import { isUnderReplicated } from '../../proto/metadata/partition-fault.ts';
+import { isUnderReplicated, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { withJson } from '../json.ts';
@@ -309,7 +308,7 @@ function toSummary(topic: TopicView): TopicSummary {
     name,
     isInternal,
     partitions: partitions.length,
-    replicationFactor: first === undefined ? 0 : stayingReplicas(first).length,
+    replicationFactor: first === undefined ? 0 : targetReplicas(first).length,
     offline: partitions.filter((partition) => partition.leader === undefined).length,
     underReplicated: partitions.filter(isUnderReplicated).length,
     config: Object.fromEntries(topic.config),

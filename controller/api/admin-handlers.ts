@@ -5,25 +5,29 @@ import { type NodeId, topicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { LinkEndpoint, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { decideFeatureLevel, type SpokenLevel } from '../state/core/cluster-facts.ts';
-import { decideIntent } from '../state/core/intents.ts';
-import { decideElectLeader } from '../state/core/operator-election.ts';
+import { decideIntent } from '../state/core/brokers/intents.ts';
+import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
+import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
+import { decideElectLeader } from '../state/core/elections/operator-election.ts';
 import { decideReassignment } from '../state/core/reassignment.ts';
-import type { RoundsState } from '../state/core/rounds.ts';
-import { decideAlterTopic } from '../state/core/topic-config.ts';
-import { decideAddPartitions, decideCreateTopic, decideDeleteTopic } from '../state/core/topics.ts';
+import {
+  decideAddPartitions,
+  decideAlterTopic,
+  decideCreateTopic,
+  decideDeleteTopic,
+} from '../state/core/topics/topics.ts';
 import { type AdminHandler, type AdminHandlers, adminHandler } from './admin-requests.ts';
 
 export interface AdminHandlersOptions {
-  readonly rounds: RoundsState;
+  readonly elections: ElectionTracker;
   readonly random: Random;
-  readonly voterLevels: () => readonly SpokenLevel[];
+  readonly voterLevels: () => readonly NodeFeatureLevel[];
 }
 
 export function createAdminHandlers(options: AdminHandlersOptions): AdminHandlers {
   const { random } = options;
-  const { shunned } = options.rounds;
-  const { full } = shunned;
+  const { avoided } = options.elections;
+  const { full } = avoided;
   const randomFraction = (): number => random.below(2 ** 31) / 2 ** 31;
   return new Map([
     adminHandler(
@@ -52,7 +56,7 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
     ),
     adminHandler(
       adminService.alterTopic,
-      (image, request) => decideAlterTopic(image, request, shunned),
+      (image, request) => decideAlterTopic(image, request, avoided),
       emptyResponse,
     ),
     adminHandler(
@@ -71,25 +75,25 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
 }
 
 function clusterHandlers({
-  rounds,
+  elections,
   voterLevels,
 }: AdminHandlersOptions): (readonly [string, AdminHandler])[] {
-  const { shunned } = rounds;
+  const { avoided } = elections;
   return [
     adminHandler(
       adminService.drainBroker,
       (image, request) =>
-        decideIntent(image, request.nodeId, request.undo ? 'serve' : 'drain', shunned),
+        decideIntent(image, request.nodeId, request.undo ? 'serve' : 'drain', avoided),
       ({ leadersLeft }) => ({ leadersLeft }),
     ),
     adminHandler(
       adminService.removeBroker,
-      (image, request) => decideIntent(image, request.nodeId, 'remove', shunned),
+      (image, request) => decideIntent(image, request.nodeId, 'remove', avoided),
       ({ replicasLeft }) => ({ replicasLeft }),
     ),
     adminHandler(
       adminService.electLeader,
-      (image, request) => decideElectLeader(image, rounds, request),
+      (image, request) => decideElectLeader(image, elections, request),
       ({ candidates, hindrance }) => ({
         hindrance,
         candidates: candidates.map((candidate) => ({
@@ -101,7 +105,7 @@ function clusterHandlers({
     ),
     adminHandler(
       adminService.reassignPartition,
-      (image, request) => decideReassignment(image, request, { shunned }),
+      (image, request) => decideReassignment(image, request, { avoided }),
       emptyResponse,
     ),
     adminHandler(
@@ -126,7 +130,7 @@ export function trackVoterFeatureLevels(
   endpoint: LinkEndpoint,
   self: Pick<PeerIdentity, 'nodeId' | 'featureMax'>,
   voters: () => readonly { readonly nodeId: NodeId }[],
-): () => readonly SpokenLevel[] {
+): () => readonly NodeFeatureLevel[] {
   const levels = new Map([[self.nodeId, self.featureMax]]);
   endpoint.watch({
     onUp: ({ nodeId, featureMax }) => levels.set(nodeId, featureMax),

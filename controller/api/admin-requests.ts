@@ -14,8 +14,13 @@ import { crc32c } from '../../proto/records/crc32c.ts';
 import { estimateDecodedBytes } from '../../proto/rpc/decoded-size.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { decided, type Outcome } from '../state/core/decision.ts';
-import { rememberedAnswer, remembering, requestIdRefusal } from '../state/core/requests.ts';
+import {
+  decided,
+  findAppliedRequest,
+  type Outcome,
+  validateRequestId,
+  withRequestRecord,
+} from '../state/core/decision.ts';
 import type { Committed, Decision, DecisionQueue } from '../state/decision-queue.ts';
 
 /** Decodes and decides one admin RPC. */
@@ -54,12 +59,12 @@ export function adminHandler<
       method.response.encode({ ...toResponse(response), revision: revision(0) } as Response),
     );
   const decideOnce = (image: MetadataImage, request: Request): Outcome<EncodedResponse> => {
-    const before = rememberedAnswer(image, request.requestId);
+    const before = findAppliedRequest(image, request.requestId);
     if (before !== undefined) return decided({ bytes: before.answer, revision: before.revision });
     const outcome = decide(image, request);
-    if (outcome.kind === 'refused') return outcome;
+    if (outcome.kind === 'rejected') return outcome;
     const encoded = encode(outcome.response);
-    return remembering(
+    return withRequestRecord(
       { ...outcome, response: { bytes: encoded, revision: undefined } },
       request.requestId,
       encoded,
@@ -161,12 +166,12 @@ export class AdminRequests {
   ): Promise<Committed<EncodedResponse>> {
     // A different request that reuses the ID, for example after a dry run, is not a retry.
     const key = `${message.path} ${crc32c(message.request)} ${requestId}`;
-    const hasValidId = requestId !== '' && requestIdRefusal(requestId) === undefined;
+    const hasValidId = requestId !== '' && validateRequestId(requestId) === undefined;
     let isCached = false;
     try {
       const committed = await this.#queue.decideForClient((image) => {
         // Another controller may have applied the request since its outcome was cached.
-        if (rememberedAnswer(image, requestId) !== undefined) return decide(image);
+        if (findAppliedRequest(image, requestId) !== undefined) return decide(image);
         const cached = this.#unapplied.get(key);
         if (cached !== undefined) return cached;
         const outcome = decide(image);
@@ -184,7 +189,7 @@ export class AdminRequests {
   }
 
   #cacheIfUnapplied(key: string, outcome: Outcome<EncodedResponse>): boolean {
-    const isRejected = outcome.kind === 'refused';
+    const isRejected = outcome.kind === 'rejected';
     if (!isRejected && outcome.records.length > 0) return false;
     const { length } = isRejected ? JSON.stringify(outcome) : outcome.response.bytes;
     if (length > limits.maxRememberedResponseBytes) return false;

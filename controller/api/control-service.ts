@@ -27,11 +27,11 @@ import { EventQueryThrottle } from '../events/event-query-throttle.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { ClusterMonitor } from '../state/cluster-monitor.ts';
 import { decideAlterPartitions } from '../state/core/alter-partitions.ts';
-import { decideProducerIds } from '../state/core/cluster-facts.ts';
-import { decideHeartbeat } from '../state/core/heartbeat.ts';
-import { decideRegistration } from '../state/core/registration.ts';
+import { decideHeartbeat } from '../state/core/brokers/heartbeat.ts';
+import { decideRegistration } from '../state/core/brokers/registration.ts';
+import { brokerPresence, claimStampRenewal } from '../state/core/brokers/sessions.ts';
+import { decideProducerIds } from '../state/core/cluster.ts';
 import { everyClusterRule } from '../state/core/rules.ts';
-import { presenceOf, takeStampTurn } from '../state/core/sessions.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
@@ -108,7 +108,7 @@ async function register({ queue, monitor }: ControlServiceOptions, request: Regi
     return decideRegistration(
       image,
       request,
-      before === undefined ? 'gone' : presenceOf(monitor.upkeep.sessions, before),
+      before === undefined ? 'gone' : brokerPresence(monitor.maintenance.sessions, before),
     );
   });
   const epoch = response.brokerEpoch === 'revision' ? brokerEpoch(revision) : response.brokerEpoch;
@@ -138,9 +138,9 @@ async function heartbeat(
       nextStorageStamp: 0,
     };
   }
-  const renewsStamp = takeStampTurn(monitor.upkeep.sessions, nodeId);
-  const { fences, rounds, moves } = monitor.upkeep;
-  const context = { renewsStamp, fences, rounds, moves };
+  const renewsStamp = claimStampRenewal(monitor.maintenance.sessions, nodeId);
+  const { fences, elections, transfers } = monitor.maintenance;
+  const context = { renewsStamp, fences, elections, transfers };
   // Respond with the decision's revision: a fence may have been committing when the request came.
   const { response, revision } = await queue.decide((image) =>
     decideHeartbeat(image, request, context),
@@ -157,7 +157,7 @@ async function alterPartitions(
 ) {
   monitor.recordContact(request.nodeId, request.brokerEpoch);
   const { response, isChange } = await queue.decide((image) =>
-    decideAlterPartitions(image, request, everyClusterRule, monitor.upkeep.moves),
+    decideAlterPartitions(image, request, everyClusterRule, monitor.maintenance.transfers),
   );
   // Every proposal was rejected. Confirm leadership first: a deposed controller may not know the
   // current partition leader, and a rejected resignation is never resent.

@@ -12,11 +12,11 @@ import type { EventJournal } from '../events/event-journal.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import {
   type BetterStandby,
-  createReach,
-  judgeReach,
-  missedBrokers,
-  type Reach,
-} from '../state/core/cut-off-controller.ts';
+  checkReachability,
+  createReachabilityState,
+  missingBrokers,
+  type Reachability,
+} from '../state/core/reachability.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import { type ConnectedNodes, callController } from './connections.ts';
 
@@ -37,7 +37,7 @@ const queryTimeoutMs = 1_000;
 
 export class ReachabilityMonitor {
   readonly #options: ReachabilityMonitorOptions;
-  readonly #state = createReach();
+  readonly #state = createReachabilityState();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -57,20 +57,20 @@ export class ReachabilityMonitor {
   async #check(): Promise<void> {
     const { quorum, machine, connectedNodes, clock } = this.#options;
     const isDue =
-      quorum.isActive && missedBrokers(machine.image, connectedNodes.nodeIds).length > 0;
+      quorum.isActive && missingBrokers(machine.image, connectedNodes.nodeIds).length > 0;
     const responses = isDue ? await this.#queryStandbys() : [];
     if (this.#isClosed) return;
     const reach = {
       own: connectedNodes.nodeIds,
       standbys: new Map(quorum.isActive ? responses : []),
     };
-    const better = judgeReach(this.#state, machine.image, reach, clock.now());
+    const better = checkReachability(this.#state, machine.image, reach, clock.now());
     if (better !== undefined) this.#transferLeadership(better);
     this.start();
   }
 
   /** Omits standbys that do not respond or do not support the request, so they are never chosen. */
-  async #queryStandbys(): Promise<Reach['standbys']> {
+  async #queryStandbys(): Promise<Reachability['standbys']> {
     const { quorum, nodeId } = this.#options;
     const responses = new Map<NodeId, readonly NodeId[]>();
     const queries = quorum.status.voters

@@ -27,9 +27,13 @@ import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { type Voter, voterId } from '../raft/core/voter.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { QuorumStatus } from '../raft/status.ts';
-import { decideVoters } from '../state/core/cluster-facts.ts';
+import { decideVoters } from '../state/core/cluster.ts';
 import type { Outcome } from '../state/core/decision.ts';
-import { rememberedAnswer, remembering, requestIdRefusal } from '../state/core/requests.ts';
+import {
+  findAppliedRequest,
+  validateRequestId,
+  withRequestRecord,
+} from '../state/core/decision.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
 import type { QuorumHandlers } from './admin-requests.ts';
 import { callController } from './connections.ts';
@@ -92,11 +96,11 @@ export class VoterChanges {
 
   async #change(request: ChangeVoterRequest): Promise<Revision> {
     const { quorum, queue, image } = this.#options;
-    const before = rememberedAnswer(image(), request.requestId);
+    const before = findAppliedRequest(image(), request.requestId);
     if (before !== undefined) return before.revision;
     if (!quorum.status.isActive) throw notActiveError();
     // Validate the ID now. By the time it is recorded, the voters have already changed.
-    const rejection = requestIdRefusal(request.requestId);
+    const rejection = validateRequestId(request.requestId);
     if (rejection !== undefined) throw new HighwaterError(rejection.code, rejection.message);
     if (request.remove) await this.#remove(request.nodeId);
     else await quorum.addVoter(await this.#resolveVoter(request));
@@ -173,7 +177,7 @@ export class VoterChanges {
       'requested by an operator',
     );
     // Record the request ID even if the new voter set has already been published.
-    return remembering(outcome, request.requestId, Buffer.alloc(0), true);
+    return withRequestRecord(outcome, request.requestId, Buffer.alloc(0), true);
   }
 
   /** Resolves the address and storage ID of the node to add. */

@@ -7,13 +7,8 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import { whenActive } from '../raft/leadership.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { EventDraft } from '../state/core/decision.ts';
-import { gatheredEvents } from '../state/core/gathered-events.ts';
-import {
-  Journal,
-  type JournalEvent,
-  type JournalPage,
-  type JournalQuery,
-} from '../state/core/journal.ts';
+import { Journal, type JournalEvent, type JournalPage, type JournalQuery } from './core/journal.ts';
+import { summarizeEvents } from './core/summarize-events.ts';
 
 /** Holds recent cluster events in memory, and writes each new event to the node's log. */
 export class EventJournal {
@@ -29,7 +24,7 @@ export class EventJournal {
 
   /** Records the events of a committed change. */
   add(drafts: readonly EventDraft[], revision: Revision): void {
-    const events = gatheredEvents(drafts);
+    const events = summarizeEvents(drafts);
     this.#journal.append(events, { wallMs: this.#clock.wall(), revision });
     this.wakeWaiters();
     for (const { kind, subject, reason, evidence } of events) {

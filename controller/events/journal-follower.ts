@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Quorum } from '../raft/quorum.ts';
-import type { JournalEvent } from '../state/core/journal.ts';
+import type { JournalEvent } from './core/journal.ts';
 import type { EventJournal } from './event-journal.ts';
 
 export interface JournalFollowerOptions {

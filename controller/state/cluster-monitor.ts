@@ -14,20 +14,28 @@ import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import type { RoundRules } from './core/election-round.ts';
-import { decideElections } from './core/elections.ts';
-import { noteDisk } from './core/moves-state.ts';
-import { hasEnded } from './core/registration.ts';
-import { type PromiseAnswer, takeAnswers } from './core/rounds.ts';
-import { heard, linkBroke, listen, soonestEndMs } from './core/sessions.ts';
+import { hasEnded } from './core/brokers/registration.ts';
 import {
-  createUpkeep,
-  decideUpkeep,
-  defaultUpkeep,
-  followImage,
-  isUpkeepDue,
-  type UpkeepState,
-} from './core/upkeep.ts';
+  advanceSessionClock,
+  msUntilNextExpiry,
+  recordDisconnect,
+  renewSession,
+} from './core/brokers/sessions.ts';
+import type { RoundRules } from './core/elections/election.ts';
+import {
+  decideElections,
+  type PartitionReport,
+  recordReports,
+} from './core/elections/election-tracker.ts';
+import { setDiskFull } from './core/elections/transfer-tracker.ts';
+import {
+  createMaintenanceState,
+  decideMaintenance,
+  defaultMaintenanceOptions,
+  isMaintenanceDue,
+  type MaintenanceState,
+  trackImage,
+} from './core/maintenance.ts';
 import type { Decision, DecisionQueue } from './decision-queue.ts';
 import type {
   AppliedChange,
@@ -61,7 +69,7 @@ const tickFraction = 0.1;
 const maxTickMs = 200;
 
 export class ClusterMonitor implements MetadataWatcher {
-  readonly upkeep: UpkeepState;
+  readonly maintenance: MaintenanceState;
   readonly #options: ClusterMonitorOptions;
   readonly #tickMs: number;
   #image: MetadataImage;
@@ -79,13 +87,13 @@ export class ClusterMonitor implements MetadataWatcher {
     const {
       sessionMs,
       roundRules,
-      fenceBatchSize: releasedAtOnce = defaultUpkeep.releasedAtOnce,
+      fenceBatchSize = defaultMaintenanceOptions.fenceBatchSize,
     } = options;
     this.#tickMs = Math.min(maxTickMs, tickFraction * sessionMs);
-    this.upkeep = createUpkeep({
-      ...defaultUpkeep,
+    this.maintenance = createMaintenanceState({
+      ...defaultMaintenanceOptions,
       sessionMs,
-      releasedAtOnce,
+      fenceBatchSize,
       ...(roundRules === undefined ? {} : { roundRules }),
     });
     options.machine.watch(this);
@@ -113,8 +121,8 @@ export class ClusterMonitor implements MetadataWatcher {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     // Advance the session clock first, or the session would be renewed as of the last tick.
     this.#advanceSessionClock();
-    heard(this.upkeep.sessions, nodeId, brokerEpoch);
-    if (isDiskFull !== undefined) noteDisk(this.upkeep.moves, nodeId, isDiskFull);
+    renewSession(this.maintenance.sessions, nodeId, brokerEpoch);
+    if (isDiskFull !== undefined) setDiskFull(this.maintenance.transfers, nodeId, isDiskFull);
   }
 
   /**
@@ -129,7 +137,7 @@ export class ClusterMonitor implements MetadataWatcher {
     if (broker?.incarnationId !== incarnationId || hasEnded(broker)) return;
     if (this.#isClosed) return;
     this.#advanceSessionClock();
-    if (!isSilent) linkBroke(this.upkeep.sessions, nodeId, false);
+    if (!isSilent) recordDisconnect(this.maintenance.sessions, nodeId, false);
     this.#scheduleTick();
     void this.#options.probe(broker).then((result) => this.#onProbeResult(broker, result));
   }
@@ -137,20 +145,20 @@ export class ClusterMonitor implements MetadataWatcher {
   #onProbeResult({ nodeId, brokerEpoch }: BrokerImage, result: ProbeResult): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     if (result === 'alive') this.recordContact(nodeId, brokerEpoch);
-    else if (result === 'gone') linkBroke(this.upkeep.sessions, nodeId, true);
+    else if (result === 'gone') recordDisconnect(this.maintenance.sessions, nodeId, true);
     if (result === 'gone' && this.#options.isActive()) this.#runMaintenance();
   }
 
   /** Records a broker's election reports, and commits any elections that they decide. */
   onElectionReports(
     from: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
-    reports: readonly PromiseAnswer[],
+    reports: readonly PartitionReport[],
   ): void {
-    const { rounds } = this.upkeep;
-    const touched = takeAnswers(rounds, this.#image, from, reports);
+    const { elections } = this.maintenance;
+    const touched = recordReports(elections, this.#image, from, reports);
     if (touched.length === 0 || !this.#options.isActive()) return;
     const nowMs = this.#options.clock.now();
-    void this.#decide((image) => decideElections(rounds, image, touched, nowMs));
+    void this.#decide((image) => decideElections(elections, image, touched, nowMs));
   }
 
   onChange({ image }: AppliedChange): void {
@@ -162,14 +170,14 @@ export class ClusterMonitor implements MetadataWatcher {
   }
 
   #onImage(image: MetadataImage): void {
-    followImage(this.upkeep, deltaBetween(this.#image, image), this.#options.clock.now());
+    trackImage(this.maintenance, deltaBetween(this.#image, image), this.#options.clock.now());
     this.#image = image;
     if (this.#options.isActive()) this.#runMaintenance();
   }
 
   #scheduleTick(): void {
     if (this.#isClosed) return;
-    const expiresInMs = soonestEndMs(this.upkeep.sessions, this.#image);
+    const expiresInMs = msUntilNextExpiry(this.maintenance.sessions, this.#image);
     const waitMs = expiresInMs >= 0 ? Math.min(this.#tickMs, expiresInMs + 1) : this.#tickMs;
     this.#timer.arm(this.#options.clock.now() + waitMs);
   }
@@ -183,8 +191,8 @@ export class ClusterMonitor implements MetadataWatcher {
   /** Advances by at most two ticks, so that a stall of this process does not expire sessions. */
   #advanceSessionClock(): void {
     const nowMs = this.#options.clock.now();
-    listen(
-      this.upkeep.sessions,
+    advanceSessionClock(
+      this.maintenance.sessions,
       Math.min(nowMs - this.#sessionClockAdvancedAtMs, 2 * this.#tickMs),
     );
     this.#sessionClockAdvancedAtMs = nowMs;
@@ -193,12 +201,14 @@ export class ClusterMonitor implements MetadataWatcher {
   /** Makes maintenance decisions until none is due. */
   #runMaintenance(): void {
     const { clock } = this.#options;
-    if (this.#isDeciding || !isUpkeepDue(this.upkeep, this.#image, clock.now())) return;
+    if (this.#isDeciding || !isMaintenanceDue(this.maintenance, this.#image, clock.now())) return;
     this.#isDeciding = true;
     const run = async (): Promise<void> => {
       let isDue = true;
       while (isDue && !this.#isClosed) {
-        isDue = await this.#decide((image) => decideUpkeep(this.upkeep, image, clock.now()));
+        isDue = await this.#decide((image) =>
+          decideMaintenance(this.maintenance, image, clock.now()),
+        );
       }
       this.#isDeciding = false;
     };
@@ -222,7 +232,7 @@ export class ClusterMonitor implements MetadataWatcher {
       return false;
     } finally {
       // Wake up when an election's grace period ends, which may be before the next tick.
-      const { graceEndsMs } = this.upkeep.rounds;
+      const { graceEndsMs } = this.maintenance.elections;
       // After a failure, an immediate retry would spin while the quorum rejects proposals.
       const wouldSpin = hasFailed && graceEndsMs <= this.#options.clock.now();
       if (!this.#isClosed && !wouldSpin && graceEndsMs < Infinity) this.#timer.arm(graceEndsMs);

@@ -20,7 +20,7 @@ import { limits } from '../../proto/model/limits.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { Decided, EventDraft, Outcome, Refused } from './core/decision.ts';
+import type { Decided, EventDraft, Outcome, Rejection } from './core/decision.ts';
 
 /** The replicated metadata log, as the queue needs it. */
 export interface MetadataLog {
@@ -171,7 +171,7 @@ class Batch {
   #image: MetadataImage;
   readonly #decided: { readonly request: QueuedDecision; readonly outcome: Decided<unknown> }[] =
     [];
-  readonly #rejected: { readonly request: QueuedDecision; readonly outcome: Refused }[] = [];
+  readonly #rejected: { readonly request: QueuedDecision; readonly outcome: Rejection }[] = [];
 
   constructor(image: MetadataImage) {
     this.#image = image;
@@ -202,7 +202,7 @@ class Batch {
       request.reject(HighwaterError.from(caught));
       return;
     }
-    if (outcome.kind === 'refused') {
+    if (outcome.kind === 'rejected') {
       this.#rejected.push({ request, outcome });
       return;
     }
@@ -218,13 +218,13 @@ class Batch {
    */
   #applyRecords(request: QueuedDecision, records: readonly MetadataRecord[]): boolean {
     const next = revision(this.#image.revision + 1);
-    const { image, refused } = replay(this.#image, next, records);
-    if (refused !== undefined) {
+    const { image, rejected } = replay(this.#image, next, records);
+    if (rejected !== undefined) {
       // Every node would skip the whole change, and with it the other decisions of this batch.
       request.reject(
         new HighwaterError(
           'INTERNAL',
-          `the controller produced an invalid metadata change: ${refused.reason}`,
+          `the controller produced an invalid metadata change: ${rejected.reason}`,
         ),
       );
       return false;

@@ -6,10 +6,10 @@ import type { MetadataRecord } from '../../proto/generated/highwater/metadata/v1
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, encodeRecords } from '../../proto/metadata/records.ts';
 import {
-  type Replayed,
+  incompatibilityReason,
+  type ReplayResult,
   replay,
   replaySnapshot,
-  whyUnreadable,
 } from '../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -73,8 +73,8 @@ export class MetadataStateMachine implements QuorumStateMachine {
 
   #applyCommand(index: LogIndex, bytes: Uint8Array): void {
     const result = replay(this.#image, revision(index), eachRecord(bytes));
-    if (result.refused !== undefined) {
-      const { kind, reason } = result.refused;
+    if (result.rejected !== undefined) {
+      const { kind, reason } = result.rejected;
       this.#logger.error(
         'metadata-change-rejected',
         'Skipped an invalid committed metadata change. Every controller skips it.',
@@ -89,8 +89,8 @@ export class MetadataStateMachine implements QuorumStateMachine {
 
 const encodeBatchSize = 256;
 
-function requireSupported(replayed: Replayed): MetadataImage {
-  const problem = whyUnreadable(replayed);
+function requireSupported(replayed: ReplayResult): MetadataImage {
+  const problem = incompatibilityReason(replayed);
   if (problem !== undefined) throw new HighwaterError('UNSUPPORTED_VERSION', problem);
   return replayed.image;
 }

@@ -15,8 +15,9 @@
  *   election, only replicas with as much data as the winner stay eligible.
  * - Producer IDs skip past any blocks that may have been allocated.
  */
-import { epochLeap, revisionLeap } from '../../proto/metadata/forgotten-history.ts';
+
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { recoveryEpochJump, recoveryRevisionJump } from '../../proto/metadata/quorum-recovery.ts';
 import {
   encodeRecords,
   type MetadataRecord,
@@ -89,10 +90,10 @@ export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Pro
       'DAMAGED_LOG',
       "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
     );
-  const newTerm = term(Math.max(summary.term, summary.lastTerm) + epochLeap);
+  const newTerm = term(Math.max(summary.term, summary.lastTerm) + recoveryEpochJump);
   const data = Buffer.from(encodeRecords(recoveredRecords(summary.image, self)));
   const snapshot = {
-    index: logIndex(summary.lastIndex + revisionLeap),
+    index: logIndex(summary.lastIndex + recoveryRevisionJump),
     term: newTerm,
     voters: [self],
     bytes: data.length,
@@ -139,8 +140,8 @@ function withRecoveryElection(state: PartitionState): PartitionState {
     elr: [...state.isr, ...state.elr],
     leader: undefined,
     successor: undefined,
-    leaderEpoch: leaderEpoch(state.leaderEpoch + epochLeap),
-    partitionEpoch: partitionEpoch(state.partitionEpoch + epochLeap),
+    leaderEpoch: leaderEpoch(state.leaderEpoch + recoveryEpochJump),
+    partitionEpoch: partitionEpoch(state.partitionEpoch + recoveryEpochJump),
     roundPurpose: 'operator',
   };
 }

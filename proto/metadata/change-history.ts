@@ -1,41 +1,38 @@
 /**
- * The latest committed changes as bytes, from which metadata streams are resumed: a subscriber that
- * is not too far behind gets what it missed, change by change; another gets a snapshot.
- *
- * Bounded in bytes; the oldest changes are forgotten first.
+ * A byte-limited buffer of the most recent committed changes, used to resume metadata streams. A
+ * subscriber whose position has been evicted needs a snapshot instead.
  */
 
 import { limits } from '../model/limits.ts';
 import type { Revision } from '../model/offset.ts';
 import { Queue } from '../model/queue.ts';
 
-/** One committed change. */
-export interface EncodedChange {
+interface EncodedChange {
   readonly revision: Revision;
-  /** As `encodeRecords` made them. */
+  /** The output of `encodeRecords`. */
   readonly bytes: Uint8Array;
 }
 
-/** What a list element costs beside its bytes. */
+/** The estimated memory overhead of one buffered change. */
 const overheadBytes = 128;
 
 export class ChangeHistory {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #changes = new Queue<EncodedChange>();
   #bytes = 0;
   /** Everything after this revision is kept. */
   #floor: Revision;
 
-  constructor(floor: Revision, bytesMax: number = limits.maxMetadataHistoryBytes) {
+  constructor(floor: Revision, maxBytes: number = limits.maxMetadataHistoryBytes) {
     this.#floor = floor;
-    this.#bytesMax = bytesMax;
+    this.#maxBytes = maxBytes;
   }
 
-  /** Adds the change that was committed last. */
+  /** Appends the latest change and evicts the oldest ones if over the limit. */
   add(change: EncodedChange): void {
     this.#changes.push(change);
     this.#bytes += change.bytes.length + overheadBytes;
-    while (this.#bytes > this.#bytesMax) {
+    while (this.#bytes > this.#maxBytes) {
       const oldest = this.#changes.shift();
       if (oldest === undefined) break;
       this.#bytes -= oldest.bytes.length + overheadBytes;
@@ -43,7 +40,7 @@ export class ChangeHistory {
     }
   }
 
-  /** The changes after this revision, in order; undefined if they are not all kept. */
+  /** Returns the changes after `revision` in order, or undefined if some were evicted. */
   since(revision: Revision): readonly EncodedChange[] | undefined {
     if (revision < this.#floor) return undefined;
     let from = 0;

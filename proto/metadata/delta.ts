@@ -1,24 +1,22 @@
 /**
- * What changed between two images: for watchers that keep a state of their own, such as clients.
- *
- * Any earlier image will do, so a watcher resumes from whatever revision it holds as long as the
- * image of it is kept; and several changes between the two appear as one, never as a part of one.
+ * Computes the difference between two images, for watchers that keep their own state. The images
+ * need not be consecutive: the changes between them are merged into one delta.
  */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId, TopicId } from '../model/ids.ts';
 import type { BrokerImage, MetadataImage, TopicImage } from './image.ts';
 
 export interface ImageDelta {
-  /** Brokers that are there and were not, or not so. */
+  /** Added or changed brokers. */
   readonly brokers: readonly BrokerImage[];
   readonly removedBrokers: readonly NodeId[];
   readonly topics: readonly TopicDelta[];
   readonly deletedTopics: readonly TopicId[];
 }
 
-export interface TopicDelta {
+interface TopicDelta {
   readonly topic: TopicImage;
-  /** Partitions that are there and were not, or not so. Those that a lost quorum has forgotten are not told. */
+  /** Added or changed partitions. Partitions that vanished in a quorum recovery are not listed. */
   readonly partitions: readonly PartitionChange[];
 }
 
@@ -27,7 +25,7 @@ export interface PartitionChange {
   readonly after: PartitionState;
 }
 
-/** The changes from `older` to `newer`, of topics that are wanted; costs what differs, not what there is. */
+/** Takes time proportional to the difference, not to the size of the images. */
 export function deltaBetween(
   older: MetadataImage,
   newer: MetadataImage,

@@ -1,46 +1,42 @@
 /**
- * An image while one change is folded into it. What the draft made it may change in place; what it
- * took over from the image before stays untouched, so an abandoned draft leaves no trace.
+ * A mutable copy-on-write view of an image, used while one change is replayed. The base image is
+ * never modified, so a draft can simply be dropped if the change turns out to be invalid.
  */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId, TopicId } from '../model/ids.ts';
 import type { Revision } from '../model/offset.ts';
 import type { Hosting, MetadataImage, TopicImage } from './image.ts';
-import { sharedList } from './node-lists.ts';
 import { type Owner, PersistentMap } from './persistent-map.ts';
-import { topicNameFolded } from './topic-name.ts';
+import { normalizeTopicName } from './topic-name.ts';
 
 export type ImageDraft = { -readonly [Field in keyof MetadataImage]: MetadataImage[Field] } & {
   readonly owner: Owner;
-  /** The topic that was asked for or put last: the records of a change come topic by topic. */
+  /** Caches the most recently used topic, since the records of a change are grouped by topic. */
   latest: TopicImage | undefined;
 };
 
-/** Begins the fold of the change at `revision`. */
+/** Starts the draft for the change at `revision`. */
 export function openDraft(image: MetadataImage, revision: Revision): ImageDraft {
   return { ...image, revision, owner: { purpose: 'one change' }, latest: undefined };
 }
 
-/** Ends the fold. The draft is not to be used after this. */
+/** Returns the finished image. The draft must not be used afterwards. */
 export function sealDraft(draft: ImageDraft): MetadataImage {
   const { owner: _owner, latest: _latest, ...image } = draft;
   return Object.freeze(image);
 }
 
-/**
- * Puts a partition into its topic, as the draft has it, and keeps the index and the counts true. Returns
- * the topic with it.
- */
+/** Stores a partition, updates the indexes and counts, and returns the updated topic. */
 export function putPartition(
   draft: ImageDraft,
   topic: TopicImage,
   before: PartitionState | undefined,
-  given: PartitionState,
+  state: PartitionState,
 ): TopicImage {
-  const after = compact(given);
+  const after = compact(state);
   const partitions = topic.partitions.set(after.partition, after, draft.owner);
-  index(draft, topic.topicId, before, after);
-  // A map that this draft made was changed in place: the topic has it already.
+  updateIndexes(draft, topic.topicId, before, after);
+  // If this draft owns the map, it was updated in place.
   if (partitions === topic.partitions) return topic;
   const { topicId, name, isInternal, config, settings } = topic;
   const next = { topicId, name, isInternal, config, settings, partitions };
@@ -48,30 +44,29 @@ export function putPartition(
   return next;
 }
 
-/** A topic as the draft has it. */
-export function topicIn(draft: ImageDraft, topicId: TopicId): TopicImage | undefined {
+export function getDraftTopic(draft: ImageDraft, topicId: TopicId): TopicImage | undefined {
   if (draft.latest?.topicId === topicId) return draft.latest;
   draft.latest = draft.topics.get(topicId);
   return draft.latest;
 }
 
-/** Replaces a topic as it is; its partitions must be those that the index knows. */
+/** Stores a topic without updating the indexes, so its partitions must already be indexed. */
 export function putTopic(draft: ImageDraft, topic: TopicImage): void {
   draft.topics = draft.topics.set(topic.topicId, topic, draft.owner);
   draft.latest = topic;
 }
 
-/** Takes a topic and all its partitions away. */
+/** Removes a topic and all its partitions. */
 export function dropTopic(draft: ImageDraft, topic: TopicImage): void {
   for (const partition of topic.partitions.values()) {
-    index(draft, topic.topicId, partition, undefined);
+    updateIndexes(draft, topic.topicId, partition, undefined);
   }
   draft.topics = draft.topics.delete(topic.topicId, draft.owner);
   draft.latest = undefined;
-  draft.topicIds = draft.topicIds.delete(topicNameFolded(topic.name), draft.owner);
+  draft.topicIds = draft.topicIds.delete(normalizeTopicName(topic.name), draft.owner);
 }
 
-function index(
+function updateIndexes(
   draft: ImageDraft,
   topicId: TopicId,
   before: PartitionState | undefined,
@@ -81,58 +76,68 @@ function index(
   if (after === undefined) draft.partitionCount--;
   if (before !== undefined && before.leader === undefined) draft.leaderlessCount--;
   if (after !== undefined && after.leader === undefined) draft.leaderlessCount++;
-  const hasSameDeputy =
+  const hasSameFirstTwo =
     before?.replicas[0] === after?.replicas[0] && before?.replicas[1] === after?.replicas[1];
-  // A broker is in the index only while it holds something: hence before the replicas go, and after they came.
-  if (!hasSameDeputy) countPreference(draft, before, -1);
+  // A broker is indexed only while it has replicas, so decrement before removing replicas and
+  // increment after adding them.
+  if (!hasSameFirstTwo) countPreference(draft, before, -1);
   for (const node of before?.replicas ?? []) {
-    if (after?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: -1 });
+    if (after?.replicas.includes(node) !== true)
+      adjustHosting(draft, node, { topicId, replicas: -1 });
   }
   for (const node of after?.replicas ?? []) {
-    if (before?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: 1 });
+    if (before?.replicas.includes(node) !== true)
+      adjustHosting(draft, node, { topicId, replicas: 1 });
   }
-  if (!hasSameDeputy) countPreference(draft, after, 1);
+  if (!hasSameFirstTwo) countPreference(draft, after, 1);
   if (before?.leader === after?.leader) return;
-  if (before?.leader !== undefined) host(draft, before.leader, { topicId, leaders: -1 });
-  if (after?.leader !== undefined) host(draft, after.leader, { topicId, leaders: 1 });
+  if (before?.leader !== undefined) adjustHosting(draft, before.leader, { topicId, leaders: -1 });
+  if (after?.leader !== undefined) adjustHosting(draft, after.leader, { topicId, leaders: 1 });
 }
 
-interface Shift {
+interface HostingDelta {
   readonly topicId: TopicId;
   readonly replicas?: number;
   readonly leaders?: number;
 }
 
-function host(draft: ImageDraft, node: NodeId, shift: Shift): void {
-  const hosting = draft.hosting.get(node) ?? hostsNothing;
-  const replicas = hosting.replicas + (shift.replicas ?? 0);
-  const leaders = hosting.leaders + (shift.leaders ?? 0);
-  const { preferred, deputies } = hosting;
+function adjustHosting(draft: ImageDraft, node: NodeId, delta: HostingDelta): void {
+  const hosting = draft.hosting.get(node) ?? emptyHosting;
+  const replicas = hosting.replicas + (delta.replicas ?? 0);
+  const leaders = hosting.leaders + (delta.leaders ?? 0);
+  const { preferred, secondReplicas } = hosting;
   let { topics } = hosting;
-  if (shift.replicas !== undefined) topics = counted(draft, topics, shift.topicId, shift.replicas);
+  if (delta.replicas !== undefined)
+    topics = addToCount(draft, topics, delta.topicId, delta.replicas);
   draft.hosting =
     replicas === 0 && leaders === 0
       ? draft.hosting.delete(node, draft.owner)
-      : draft.hosting.set(node, { replicas, leaders, preferred, topics, deputies }, draft.owner);
+      : draft.hosting.set(
+          node,
+          { replicas, leaders, preferred, topics, secondReplicas },
+          draft.owner,
+        );
 }
 
 function countPreference(draft: ImageDraft, state: PartitionState | undefined, by: 1 | -1): void {
   const first = state?.replicas[0];
-  const deputy = state?.replicas[1];
+  const second = state?.replicas[1];
   if (first === undefined) return;
-  const hosting = draft.hosting.get(first) ?? hostsNothing;
+  const hosting = draft.hosting.get(first) ?? emptyHosting;
   const { replicas, leaders, topics } = hosting;
   const preferred = hosting.preferred + by;
-  const deputies =
-    deputy === undefined ? hosting.deputies : counted(draft, hosting.deputies, deputy, by);
+  const secondReplicas =
+    second === undefined
+      ? hosting.secondReplicas
+      : addToCount(draft, hosting.secondReplicas, second, by);
   draft.hosting = draft.hosting.set(
     first,
-    { replicas, leaders, preferred, topics, deputies },
+    { replicas, leaders, preferred, topics, secondReplicas },
     draft.owner,
   );
 }
 
-function counted<Key extends TopicId | NodeId>(
+function addToCount<Key extends TopicId | NodeId>(
   { owner }: ImageDraft,
   counts: PersistentMap<Key, number>,
   key: Key,
@@ -142,17 +147,17 @@ function counted<Key extends TopicId | NodeId>(
   return count === 0 ? counts.delete(key, owner) : counts.set(key, count, owner);
 }
 
-const hostsNothing: Hosting = {
+const emptyHosting: Hosting = {
   replicas: 0,
   leaders: 0,
   preferred: 0,
   topics: PersistentMap.empty<TopicId, number>(),
-  deputies: PersistentMap.empty<NodeId, number>(),
+  secondReplicas: PersistentMap.empty<NodeId, number>(),
 };
 
 /**
- * Equal lists are shared. All states are built here with the same fields in the same order, which keeps
- * reading them fast.
+ * Interns the node lists. Always uses the same field order, so that property reads stay
+ * monomorphic.
  */
 function compact(state: PartitionState): PartitionState {
   return {
@@ -160,19 +165,46 @@ function compact(state: PartitionState): PartitionState {
     leader: state.leader,
     leaderEpoch: state.leaderEpoch,
     partitionEpoch: state.partitionEpoch,
-    replicas: sharedList(state.replicas),
-    isr: sharedList(state.isr),
-    elr: sharedList(state.elr),
-    lastKnownElr: sharedList(state.lastKnownElr),
-    semiSyncMembers: sharedList(state.semiSyncMembers),
+    replicas: internNodeList(state.replicas),
+    isr: internNodeList(state.isr),
+    elr: internNodeList(state.elr),
+    lastKnownElr: internNodeList(state.lastKnownElr),
+    semiSyncMembers: internNodeList(state.semiSyncMembers),
     semiSyncReplicas: state.semiSyncReplicas,
-    adding: sharedList(state.adding),
-    removing: sharedList(state.removing),
-    suspects: sharedList(state.suspects),
-    unconfirmed: sharedList(state.unconfirmed),
+    adding: internNodeList(state.adding),
+    removing: internNodeList(state.removing),
+    suspects: internNodeList(state.suspects),
+    unconfirmed: internNodeList(state.unconfirmed),
     uncleanEpoch: state.uncleanEpoch,
     successor: state.successor,
     roundPurpose: state.roundPurpose,
-    formerReplicas: sharedList(state.formerReplicas),
+    formerReplicas: internNodeList(state.formerReplicas),
   };
+}
+
+/** Must be a power of two. On a collision, the newer list replaces the older one. */
+const internTableSize = 4096;
+const internTable: (readonly NodeId[] | undefined)[] = Array.from({ length: internTableSize });
+const emptyNodeList: readonly NodeId[] = Object.freeze([]);
+
+/**
+ * Returns an equal list seen earlier, or else `nodes`. With 100,000 partitions, duplicate replica
+ * lists would take most of an image's memory. The cache affects only object identity.
+ */
+function internNodeList(nodes: readonly NodeId[]): readonly NodeId[] {
+  if (nodes.length === 0) return emptyNodeList;
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < nodes.length; i++) hash = Math.imul(hash ^ (nodes[i] as NodeId), 0x01000193);
+  const slot = (hash ^ (hash >>> 15)) & (internTableSize - 1);
+  const known = internTable[slot];
+  if (known !== undefined && isEqual(known, nodes)) return known;
+  internTable[slot] = nodes;
+  return nodes;
+}
+
+function isEqual(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  if (a === b) return true;
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
 }

@@ -1,24 +1,58 @@
-/** Who may do what in a partition, as the image says: read alike by controllers, brokers and clients. */
+/**
+ * Queries about a partition's replicas: its min ISR, and which replicas may join the ISR or lead.
+ * Controllers, brokers and clients share them so that they agree.
+ */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { LeaderEpoch } from '../model/offset.ts';
+import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/topic-settings.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
-import { minimumOf, semiSyncWanted } from './partition-fault.ts';
 
-/** True if the broker is registered and neither fenced nor on its way down. */
+/**
+ * Returns the partition's effective min ISR. During a reassignment it is based on the smaller of
+ * the old and new replica sets, so that growing from one replica does not block writes.
+ */
+export function partitionMinIsr(
+  topic: Pick<TopicImage, 'settings'>,
+  state: PartitionState,
+): number {
+  return effectiveMinIsr(topic.settings, stableReplicaCount(state));
+}
+
+/** Returns k, the number of replicas that a semi-sync write needs. 0 disables semi-sync. */
+export function partitionSemiSyncReplicas(
+  topic: Pick<TopicImage, 'settings'>,
+  state: PartitionState,
+): number {
+  return effectiveSemiSyncReplicas(topic.settings, stableReplicaCount(state));
+}
+
+type Assignment = Pick<PartitionState, 'replicas' | 'adding' | 'removing'>;
+
+/** Replicas that a reassignment is still adding do not count as missing. */
+export function isUnderReplicated(state: Assignment & Pick<PartitionState, 'isr'>): boolean {
+  return state.isr.length < stableReplicaCount(state);
+}
+
+/** The size of the old or the new replica set, whichever is smaller. */
+function stableReplicaCount({ replicas, adding, removing }: Assignment): number {
+  return replicas.length - Math.max(adding.length, removing.length);
+}
+
+/** Whether the broker is registered and neither fenced nor stopping. */
 export function isServing(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
   return image.brokers.get(node)?.state === 'active';
 }
 
-/** True if the broker serves, and is neither drained nor to be removed. */
+/** Whether the broker is active and is not being drained or removed. */
 export function isStaying(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
   const broker = image.brokers.get(node);
   return broker?.state === 'active' && broker.intent === 'serve';
 }
 
 /**
- * True if the replica may be added to the in-sync set (rule B3.3). A reassignment that has caught up
- * lets those that it removes no longer in, unless it has to keep them.
+ * Whether the replica may be added to the ISR (rule B3.3). Once a reassignment's new replicas have
+ * caught up, the ones being removed may rejoin only if they are still needed.
  */
 export function mayJoinIsr(
   image: Pick<MetadataImage, 'brokers'>,
@@ -26,38 +60,44 @@ export function mayJoinIsr(
   node: NodeId,
 ): boolean {
   if (!isServing(image, node)) return false;
-  return !isLeaving(partition, node) || needsLeaving(topic, partition);
+  return !isLeaving(partition, node) || needsOutgoingReplicas(topic, partition);
 }
 
 /**
- * True if too few are in sync without those that a reassignment removes: fewer than the minimum, or than the k
- * that it takes to settle a semi-sync member among them (rule 6.5).
+ * Whether the ISR would be too small without the replicas that a reassignment removes: below min
+ * ISR, or below the k replicas needed to release one of them from the semi-sync set (rule 6.5).
  */
-export function needsLeaving(topic: Pick<TopicImage, 'settings'>, state: PartitionState): boolean {
+export function needsOutgoingReplicas(
+  topic: Pick<TopicImage, 'settings'>,
+  state: PartitionState,
+): boolean {
   const { isr, removing, semiSyncMembers } = state;
   const kept = isr.filter((node) => !removing.includes(node)).length;
   const isUnsettled = removing.some((node) => semiSyncMembers.includes(node));
-  return kept < minimumOf(topic, state) || (isUnsettled && kept < semiSyncWanted(topic, state));
+  return (
+    kept < partitionMinIsr(topic, state) ||
+    (isUnsettled && kept < partitionSemiSyncReplicas(topic, state))
+  );
 }
 
-/** Who is to hold the partition when its reassignment is done, the preferred leader first. */
-export function stayingReplicas({
+/** Returns the replicas that remain after any reassignment, with the preferred leader first. */
+export function targetReplicas({
   replicas,
   removing,
 }: Pick<PartitionState, 'replicas' | 'removing'>): readonly NodeId[] {
   return replicas.filter((node) => !removing.includes(node));
 }
 
-/** True if a running reassignment has nothing more to add and drops this replica. */
+/** Whether a reassignment has finished adding replicas and is now removing this one. */
 export function isLeaving(state: PartitionState, node: NodeId): boolean {
   return state.adding.length === 0 && state.removing.includes(node);
 }
 
 /**
- * True if the broker is a good choice as a leader: it serves, and is to go on serving. While a reassignment
- * grows, those that it will drop are replicas like the others.
+ * Whether leadership may be transferred to this replica. Replicas that a reassignment will remove
+ * still qualify while it is adding others.
  */
-export function mayBePlannedLeader(
+export function mayReceiveLeadership(
   image: Pick<MetadataImage, 'brokers'>,
   state: PartitionState,
   node: NodeId,
@@ -66,10 +106,10 @@ export function mayBePlannedLeader(
 }
 
 /**
- * True if the node leads, or may be elected between two leaders: a hand-over may end with it again (rule 6.5), and so may
- * the round in which it gives way, where it is only eligible (rule B3.20).
+ * Whether the node is the leader or could win the election in progress. The old leader can win
+ * again after a transfer (rule 6.5), or from the ELR after it has yielded (rule B3.20).
  */
-export function mayKeepLead(
+export function mayRemainLeader(
   { leader, isr, elr }: Pick<PartitionState, 'leader' | 'isr' | 'elr'>,
   node: NodeId,
   isFenced: boolean,
@@ -78,8 +118,11 @@ export function mayKeepLead(
   return isr.includes(node) || (!isFenced && elr.includes(node));
 }
 
-/** Every change of leader passes through a moment without one. Those in sync run, and mostly suffice (rule 6.5). */
-export function electsFromInSync({
+/**
+ * Whether reports from the ISR alone can decide an election (rule 6.5). If so, a leaderless
+ * partition is only between leaders, because ISR members are alive.
+ */
+export function canElectFromIsr({
   isr,
   semiSyncMembers,
   semiSyncReplicas,
@@ -89,9 +132,12 @@ export function electsFromInSync({
 }
 
 /**
- * True if a log that is known to agree only up to this epoch has not followed the last unclean election: it may
- * hold records that were lost there, and lack what took their offsets.
+ * Whether a log verified only up to `epoch` predates the last unclean election. It may then hold
+ * records that were lost in that election, at offsets that have since been reused.
  */
-export function isFromBeforeLoss(epoch: number, uncleanEpoch: LeaderEpoch | undefined): boolean {
+export function predatesUncleanElection(
+  epoch: number,
+  uncleanEpoch: LeaderEpoch | undefined,
+): boolean {
   return epoch < (uncleanEpoch ?? 0);
 }

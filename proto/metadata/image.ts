@@ -1,8 +1,6 @@
 /**
- * The cluster as of one revision: the immutable fold of all committed facts.
- *
- * Broker, controller and client decide from an image and never change one. Two images share all that
- * did not change between them, so that keeping several, and comparing them, costs little.
+ * The metadata image: the immutable state of the cluster at one revision, built by replaying
+ * committed records. Images share unchanged parts, so keeping and comparing several is cheap.
  */
 import type {
   BrokerIntent,
@@ -23,41 +21,41 @@ import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
 import type { TopicSettings } from '../model/topic-settings.ts';
 import { PersistentMap } from './persistent-map.ts';
-import { topicNameFolded } from './topic-name.ts';
+import { normalizeTopicName } from './topic-name.ts';
 
 export interface MetadataImage {
-  /** The quorum index up to which this is folded; never goes back. */
+  /** The Raft log index of the last applied change. */
   readonly revision: Revision;
-  /** Undefined before the cluster is formed. */
+  /** Undefined until the cluster is bootstrapped. */
   readonly clusterId: ClusterId | undefined;
   readonly featureLevel: number;
   readonly voters: readonly Voter[];
   readonly brokers: PersistentMap<NodeId, BrokerImage>;
   readonly topics: PersistentMap<TopicId, TopicImage>;
-  /** The same topics by folded name; names are never identity (rule B2.12). */
+  /** Topic IDs by normalized name. The ID, not the name, identifies a topic (rule B2.12). */
   readonly topicIds: PersistentMap<string, TopicId>;
-  /** What each broker holds; a broker without replicas is absent. */
+  /** Replica counts by broker. Brokers without replicas are absent. */
   readonly hosting: PersistentMap<NodeId, Hosting>;
   readonly partitionCount: number;
-  /** Partitions without a leader: each has an open round. */
+  /** The number of partitions without a leader. Each has an election in progress. */
   readonly leaderlessCount: number;
-  /** All below were given out in blocks (rule B6.1). */
+  /** The first producer ID that has not been allocated (rule B6.1). */
   readonly nextProducerId: ProducerId;
   readonly requests: RequestMemory;
 }
 
-/** One registered broker: its latest incarnation. */
+/** The latest incarnation (process) of a registered broker. */
 export interface BrokerImage
   extends Omit<BrokerRegistered, 'storedEpoch' | 'brokerEpoch' | 'storageStamp'> {
-  /** The revision of its registration; unique and growing (rule B3.9). */
+  /** The revision of the registration, so unique and increasing (rule B3.9). */
   readonly brokerEpoch: BrokerEpoch;
-  /** The last epoch that its directory is known to hold: that of its last unfenced incarnation. */
+  /** The epoch of the last unfenced incarnation, which the data directory is known to hold. */
   readonly storedEpoch: BrokerEpoch | undefined;
-  /** The last stamp that its directory is known to hold; never goes back for the same storage. */
+  /** A counter that the broker stores periodically. A lower value reveals a rolled-back disk. */
   readonly storageStamp: number;
-  /** `stopping`: serves, moves its leaderships away, joins no in-sync set. */
+  /** A `stopping` broker still serves, but gives up its leaderships and joins no ISR. */
   readonly state: 'fenced' | 'active' | 'stopping';
-  /** What the operator wants; outlives the incarnation. */
+  /** The state that an operator requested. It survives restarts. */
   readonly intent: BrokerIntent;
 }
 
@@ -65,29 +63,29 @@ export interface TopicImage {
   readonly topicId: TopicId;
   readonly name: string;
   readonly isInternal: boolean;
-  /** Settings that differ from the defaults, as texts. */
+  /** Explicitly configured settings, as strings. */
   readonly config: ReadonlyMap<string, string>;
-  /** All settings, with types. */
+  /** All settings, parsed and with defaults applied. */
   readonly settings: TopicSettings;
   readonly partitions: PersistentMap<PartitionNumber, PartitionState>;
 }
 
-/** Index of the partitions by broker. */
+/** Counts of the partitions that one broker hosts. */
 export interface Hosting {
   readonly replicas: number;
   readonly leaders: number;
-  /** Partitions that prefer it as leader, whoever leads them now. */
+  /** Partitions with this broker as their preferred leader. */
   readonly preferred: number;
-  /** Partitions with a replica here, for each topic. */
+  /** Replicas on this broker, by topic. */
   readonly topics: PersistentMap<TopicId, number>;
-  /** Of the partitions that prefer this broker as leader: how many have each other broker as second replica. */
-  readonly deputies: PersistentMap<NodeId, number>;
+  /** The `preferred` partitions, counted by their second replica. */
+  readonly secondReplicas: PersistentMap<NodeId, number>;
 }
 
-/** Answers of applied changes, so that a retry is answered as the first time (rule 6.13). */
-export interface RequestMemory {
+/** Responses to applied admin requests, so that a retry gets the same response (rule 6.13). */
+interface RequestMemory {
   readonly byId: PersistentMap<string, RememberedRequest>;
-  /** The same in order of commitment, by a counter. */
+  /** Request IDs in commit order, keyed by a counter that runs from `first` to `next - 1`. */
   readonly order: PersistentMap<number, string>;
   readonly first: number;
   readonly next: number;
@@ -98,7 +96,6 @@ export interface RememberedRequest {
   readonly revision: Revision;
 }
 
-/** Before anything was committed. */
 export const emptyImage: MetadataImage = Object.freeze({
   revision: revision(0),
   clusterId: undefined,
@@ -119,21 +116,20 @@ export const emptyImage: MetadataImage = Object.freeze({
   },
 });
 
-/** The topic of this name. */
+/** Looks up a topic by its exact name. */
 export function topicNamed(image: MetadataImage, name: string): TopicImage | undefined {
-  const topic = topicLike(image, name);
+  const topic = topicByNormalizedName(image, name);
   return topic?.name === name ? topic : undefined;
 }
 
-/** The topic whose name is this one, or cannot be told from it in metrics. */
-export function topicLike(image: MetadataImage, name: string): TopicImage | undefined {
-  // A name may fill a request, and folding and hashing it reads all of it (row F32).
+/** Looks up a topic, treating dots and underscores in its name as equal. */
+export function topicByNormalizedName(image: MetadataImage, name: string): TopicImage | undefined {
+  // Avoid normalizing and hashing a hostile name that may be megabytes long (F32).
   if (name.length > limits.maxTopicNameBytes) return undefined;
-  const topicId = image.topicIds.get(topicNameFolded(name));
+  const topicId = image.topicIds.get(normalizeTopicName(name));
   return topicId === undefined ? undefined : image.topics.get(topicId);
 }
 
-/** One partition of one topic. */
 export function partitionOf(
   image: MetadataImage,
   topicId: TopicId,
@@ -148,7 +144,7 @@ export interface HostedPartition {
   readonly partition: PartitionState;
 }
 
-/** Every partition with a replica on the broker, in the order of the maps. */
+/** Lists the partitions with a replica on the broker, in a deterministic order. */
 export function partitionsOn(image: MetadataImage, nodeId: NodeId): HostedPartition[] {
   const hosted: HostedPartition[] = [];
   image.hosting.get(nodeId)?.topics.forEach((_, topicId) => {

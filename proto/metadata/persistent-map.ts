@@ -1,17 +1,18 @@
 /**
- * An immutable map whose changes cost the depth of a tree, not its size: an image of 100,000
- * partitions shares everything with its successor but the path to what changed.
+ * An immutable map with structural sharing. An update copies only the path to its key, so it stays
+ * cheap with 100,000 partitions.
  *
- * It is a tree over a 32-bit hash, five bits a level from the top, with small sorted buckets as leaves.
+ * The map is a trie over a 32-bit hash, five bits per level, with small sorted buckets as leaves.
  *
- * Invariants: (1) iteration is in the order of (hash, key) whatever the history, so that nothing
- * derived from it depends on the order of changes (rule B4.13); number keys iterate in their order;
- * (2) a node is changed in place only by the owner that made it, so a map that was handed out without
- * its owner never changes.
+ * Invariants:
+ * 1. Iteration follows (hash, key) order regardless of history, which keeps replay deterministic
+ *    (rule B4.13). Unsigned 32-bit keys iterate in ascending order.
+ * 2. Only the owner that created a node mutates it, so a map never changes once its owner is
+ *    retired.
  */
 type Key = string | number;
 
-/** Whoever holds it may change the nodes it made: one per fold of a change. */
+/** An identity token that lets a batch of updates mutate the nodes it created, like a transient. */
 export interface Owner {
   readonly purpose: string;
 }
@@ -31,11 +32,13 @@ interface Branch<K, V> {
 
 type Node<K, V> = Bucket<K, V> | Branch<K, V>;
 
-const bucketMax = 16;
+const maxBucketSize = 16;
 const fanout = 32;
 const levelBits = 5;
-/** The lowest level has two bits left; below it buckets grow. */
-const shiftTop = 27;
+/**
+ * The shift of the root level. The deepest level uses the last two bits; its buckets never split.
+ */
+const rootShift = 27;
 
 export class PersistentMap<K extends Key, V> {
   readonly size: number;
@@ -46,7 +49,6 @@ export class PersistentMap<K extends Key, V> {
     this.size = size;
   }
 
-  /** A map with nothing in it. */
   static empty<K extends Key, V>(): PersistentMap<K, V> {
     return new PersistentMap<K, V>(undefined, 0);
   }
@@ -54,65 +56,65 @@ export class PersistentMap<K extends Key, V> {
   get(key: K): V | undefined {
     const hash = hashOf(key);
     let node = this.#root;
-    let shift = shiftTop;
+    let shift = rootShift;
     while (node !== undefined && 'children' in node) {
       node = node.children[slotOf(hash, shift)];
       shift -= levelBits;
     }
     if (node === undefined) return undefined;
-    const at = find(node, hash, key);
-    return at < 0 ? undefined : node.values[at];
+    const index = find(node, hash, key);
+    return index < 0 ? undefined : node.values[index];
   }
 
   has(key: K): boolean {
     return this.get(key) !== undefined;
   }
 
-  /** The map with this value. Nodes that `owner` made are changed in place, so keep no older map of it. */
+  /**
+   * Returns the updated map. Passing `owner` invalidates earlier maps built with the same owner.
+   */
   set(key: K, value: V, owner?: Owner): PersistentMap<K, V> {
     const target = { hash: hashOf(key), key, value, owner, grown: 0 };
-    const root = insert(this.#root, target, shiftTop);
+    const root = insert(this.#root, target, rootShift);
     return root === this.#root && target.grown === 0
       ? this
       : new PersistentMap(root, this.size + target.grown);
   }
 
-  /** The map without this key. */
   delete(key: K, owner?: Owner): PersistentMap<K, V> {
     if (this.get(key) === undefined) return this;
     return new PersistentMap(
-      remove(this.#root, { hash: hashOf(key), key, owner }, shiftTop),
+      remove(this.#root, { hash: hashOf(key), key, owner }, rootShift),
       this.size - 1,
     );
   }
 
-  /** All pairs, as a list of their own. */
   entries(): [K, V][] {
     const all: [K, V][] = [];
-    each(this.#root, (key, value) => all.push([key, value]));
+    visitAll(this.#root, (key, value) => all.push([key, value]));
     return all;
   }
 
   keys(): K[] {
     const all: K[] = [];
-    each(this.#root, (key) => all.push(key));
+    visitAll(this.#root, (key) => all.push(key));
     return all;
   }
 
   values(): V[] {
     const all: V[] = [];
-    each(this.#root, (_, value) => all.push(value));
+    visitAll(this.#root, (_, value) => all.push(value));
     return all;
   }
 
-  /** Visits every pair in order, without a list. */
+  /** Visits every entry in order, without allocating an array. */
   forEach(visit: (value: V, key: K) => void): void {
-    each(this.#root, (key, value) => visit(value, key));
+    visitAll(this.#root, (key, value) => visit(value, key));
   }
 
   /**
-   * Every key whose value is not the same object in both, with what it was before. Parts that both
-   * maps share are not looked at, so the cost is that of the difference.
+   * Lists the keys whose values differ by identity. Shared subtrees are skipped, so the cost is
+   * proportional to the difference.
    */
   changesSince(older: PersistentMap<K, V>): MapChange<K, V>[] {
     const changes: MapChange<K, V>[] = [];
@@ -122,7 +124,7 @@ export class PersistentMap<K extends Key, V> {
 }
 
 /** One key of a difference between two maps. */
-export interface MapChange<K, V> {
+interface MapChange<K, V> {
   readonly key: K;
   readonly before: V | undefined;
   readonly after: V | undefined;
@@ -133,11 +135,11 @@ interface Insertion<K, V> {
   readonly key: K;
   readonly value: V;
   readonly owner: Owner | undefined;
-  /** 1 if the key was not there. */
+  /** Set to 1 if the key is new. */
   grown: number;
 }
 
-/** Numbers keep their order; texts are spread (FNV-1a). */
+/** Numbers hash to themselves, which preserves their order. Strings use FNV-1a. */
 function hashOf(key: Key): number {
   if (typeof key === 'number') return key >>> 0;
   let hash = 0x811c9dc5;
@@ -153,7 +155,7 @@ function slotOf(hash: number, shift: number): number {
   return shift >= 0 ? (hash >>> shift) & (fanout - 1) : hash & 3;
 }
 
-/** The place of the key, or the complement of where it would go. */
+/** Returns the key's index, or the bitwise complement of its insertion point. */
 function find<K extends Key, V>(bucket: Bucket<K, V>, hash: number, key: K): number {
   let from = 0;
   let to = bucket.keys.length;
@@ -183,26 +185,26 @@ function insert<K extends Key, V>(
     const before = node.children[slot];
     const after = insert(before, target, shift - levelBits);
     if (after === before) return node;
-    const own = owned(node, owner);
-    own.children[slot] = after;
-    return own;
+    const mutable = mutableBranch(node, owner);
+    mutable.children[slot] = after;
+    return mutable;
   }
-  const at = find(node, hash, key);
-  if (at >= 0) {
-    if (node.values[at] === value) return node;
-    const own = ownedBucket(node, owner);
-    own.values[at] = value;
-    return own;
+  const index = find(node, hash, key);
+  if (index >= 0) {
+    if (node.values[index] === value) return node;
+    const mutable = mutableBucket(node, owner);
+    mutable.values[index] = value;
+    return mutable;
   }
   target.grown = 1;
-  if (node.keys.length >= bucketMax && shift > -levelBits) {
+  if (node.keys.length >= maxBucketSize && shift > -levelBits) {
     return insert(split(node, shift, owner), target, shift);
   }
-  const own = ownedBucket(node, owner);
-  own.hashes.splice(~at, 0, hash);
-  own.keys.splice(~at, 0, key);
-  own.values.splice(~at, 0, value);
-  return own;
+  const mutable = mutableBucket(node, owner);
+  mutable.hashes.splice(~index, 0, hash);
+  mutable.keys.splice(~index, 0, key);
+  mutable.values.splice(~index, 0, value);
+  return mutable;
 }
 
 function remove<K extends Key, V>(
@@ -212,18 +214,18 @@ function remove<K extends Key, V>(
 ): Node<K, V> | undefined {
   if (node === undefined) return undefined;
   if ('children' in node) {
-    const own = owned(node, target.owner);
+    const mutable = mutableBranch(node, target.owner);
     const slot = slotOf(target.hash, shift);
-    own.children[slot] = remove(own.children[slot], target, shift - levelBits);
-    return own.children.every((child) => child === undefined) ? undefined : own;
+    mutable.children[slot] = remove(mutable.children[slot], target, shift - levelBits);
+    return mutable.children.every((child) => child === undefined) ? undefined : mutable;
   }
   if (node.keys.length === 1) return undefined;
-  const at = find(node, target.hash, target.key);
-  const own = ownedBucket(node, target.owner);
-  own.hashes.splice(at, 1);
-  own.keys.splice(at, 1);
-  own.values.splice(at, 1);
-  return own;
+  const index = find(node, target.hash, target.key);
+  const mutable = mutableBucket(node, target.owner);
+  mutable.hashes.splice(index, 1);
+  mutable.keys.splice(index, 1);
+  mutable.values.splice(index, 1);
+  return mutable;
 }
 
 function split<K extends Key, V>(
@@ -244,22 +246,22 @@ function split<K extends Key, V>(
   return { owner, children };
 }
 
-function owned<K, V>(branch: Branch<K, V>, owner: Owner | undefined): Branch<K, V> {
+function mutableBranch<K, V>(branch: Branch<K, V>, owner: Owner | undefined): Branch<K, V> {
   if (owner !== undefined && branch.owner === owner) return branch;
   return { owner, children: branch.children.slice() };
 }
 
-function ownedBucket<K, V>(bucket: Bucket<K, V>, owner: Owner | undefined): Bucket<K, V> {
+function mutableBucket<K, V>(bucket: Bucket<K, V>, owner: Owner | undefined): Bucket<K, V> {
   if (owner !== undefined && bucket.owner === owner) return bucket;
   const { hashes, keys, values } = bucket;
   return { owner, hashes: hashes.slice(), keys: keys.slice(), values: values.slice() };
 }
 
 /** Plain recursion: generators cost more than the visit itself. */
-function each<K, V>(node: Node<K, V> | undefined, visit: (key: K, value: V) => void): void {
+function visitAll<K, V>(node: Node<K, V> | undefined, visit: (key: K, value: V) => void): void {
   if (node === undefined) return;
   if ('children' in node) {
-    for (const child of node.children) if (child !== undefined) each(child, visit);
+    for (const child of node.children) if (child !== undefined) visitAll(child, visit);
     return;
   }
   for (let i = 0; i < node.keys.length; i++) visit(node.keys[i] as K, node.values[i] as V);
@@ -287,13 +289,13 @@ function compare<K extends Key, V>(
       return;
     }
   }
-  // Different shapes: at most one of the two is large, and then it was split or emptied just now.
+  // The shapes differ, so at most one side is a large subtree.
   const old = new Map<K, V>();
-  each(before, (key, value) => old.set(key, value));
-  each(after, (key, value) => {
-    const was = old.get(key);
+  visitAll(before, (key, value) => old.set(key, value));
+  visitAll(after, (key, value) => {
+    const previous = old.get(key);
     old.delete(key);
-    if (was !== value) changes.push({ key, before: was, after: value });
+    if (previous !== value) changes.push({ key, before: previous, after: value });
   });
   for (const [key, value] of old) changes.push({ key, before: value, after: undefined });
 }

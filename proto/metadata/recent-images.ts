@@ -1,9 +1,8 @@
 /**
- * The latest images, from which a stream of metadata is resumed: a watcher that is not too far behind
- * is told what differs from the image that it holds; another one begins with a snapshot.
+ * A byte-limited buffer of recent images, used to resume client metadata streams with a delta. A
+ * watcher whose image has been evicted needs a snapshot instead.
  *
- * Images share all that did not change between them, so what keeping one costs is about what the change
- * after it replaced. Bounded in bytes by that measure; the oldest images are forgotten first.
+ * Images share their unchanged parts, so each is charged only for the size of its change.
  */
 
 import { limits } from '../model/limits.ts';
@@ -11,50 +10,50 @@ import type { Revision } from '../model/offset.ts';
 import { Queue } from '../model/queue.ts';
 import type { MetadataImage } from './image.ts';
 
-interface Kept {
+interface Entry {
   readonly image: MetadataImage;
   readonly bytes: number;
 }
 
-/** What an image costs beside what its change replaced: the paths to it in the maps. */
+/** The estimated size of the map nodes that each change copies. */
 const overheadBytes = 4096;
-/** A change is measured as it is sent, and kept as objects: 3.5 to 5 times as much. */
+/** Decoded records take 3.5 to 5 times their encoded size. */
 const decodedFactor = 4;
 
 export class RecentImages {
-  readonly #bytesMax: number;
-  readonly #kept = new Queue<Kept>();
+  readonly #maxBytes: number;
+  readonly #entries = new Queue<Entry>();
   #bytes = 0;
 
-  constructor(bytesMax: number = limits.maxMetadataHistoryBytes) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number = limits.maxMetadataHistoryBytes) {
+    this.#maxBytes = maxBytes;
   }
 
-  /** Adds an image and the size of the change that made it from the one before. */
+  /** Adds an image. `changeBytes` is the encoded size of the change that produced it. */
   add(image: MetadataImage, changeBytes: number): void {
     const bytes = decodedFactor * changeBytes + overheadBytes;
-    this.#kept.push({ image, bytes });
+    this.#entries.push({ image, bytes });
     this.#bytes += bytes;
-    // The latest image lives anyway, whatever its change was.
-    while (this.#bytes > this.#bytesMax && this.#kept.length > 1) {
-      this.#bytes -= this.#kept.shift()?.bytes ?? 0;
+    // Always keep the latest image, which is in memory anyway.
+    while (this.#bytes > this.#maxBytes && this.#entries.length > 1) {
+      this.#bytes -= this.#entries.shift()?.bytes ?? 0;
     }
   }
 
-  /** A snapshot took the place of everything: it shares nothing with what was kept. */
+  /** Starts over from a snapshot, which shares nothing with the buffered images. */
   restart(image: MetadataImage): void {
-    this.#kept.clear();
+    this.#entries.clear();
     this.#bytes = 0;
     this.add(image, 0);
   }
 
-  /** The image as of this revision; undefined if it is not kept, or never was one. */
+  /** Returns the image with exactly this revision, if it is buffered. */
   at(revision: Revision): MetadataImage | undefined {
     let from = 0;
-    let to = this.#kept.length;
+    let to = this.#entries.length;
     while (from < to) {
       const middle = (from + to) >>> 1;
-      const image = this.#kept.at(middle)?.image;
+      const image = this.#entries.at(middle)?.image;
       if (image === undefined || image.revision > revision) to = middle;
       else if (image.revision < revision) from = middle + 1;
       else return image;

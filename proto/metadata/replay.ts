@@ -1,138 +1,406 @@
 /**
- * (image, change) → image: the one place that says what a committed record means.
+ * Applies committed records to an image. This file defines what each record means.
  *
- * Invariants: (1) deterministic: equal images and equal records give equal images on every node
- * (rule B4.13); (2) a change with a bad record changes nothing but the revision, and is reported;
- * (3) the image before is untouched.
+ * Invariants:
+ * 1. Replay is deterministic, so every node computes the same image (rule B4.13).
+ * 2. A change with an invalid record advances only the revision, and is reported.
+ * 3. The input image is never modified.
  */
-import type { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
+import type {
+  BrokerRegistered,
+  MetadataRecord,
+  PartitionState,
+  ProducerIdsAllocated,
+  RequestDone,
+  TopicCreated,
+} from '../generated/highwater/metadata/v1/records.ts';
+import { copyUnpooled } from '../model/buffer-retention.ts';
 import { featureLevels } from '../model/feature-levels.ts';
+import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
-import type { Revision } from '../model/offset.ts';
-import { type ImageDraft, openDraft, sealDraft } from './draft.ts';
-import { emptyImage, type MetadataImage } from './image.ts';
-import { type RecordKind, recordVersion } from './records.ts';
-import { replayBroker } from './replay-brokers.ts';
-import { replayCluster } from './replay-cluster.ts';
-import { replayTopic } from './replay-topics.ts';
+import { limits } from '../model/limits.ts';
+import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
+import { readTopicSettings } from '../model/topic-settings.ts';
+import {
+  dropTopic,
+  getDraftTopic,
+  type ImageDraft,
+  openDraft,
+  putPartition,
+  putTopic,
+  sealDraft,
+} from './draft.ts';
+import { type BrokerImage, emptyImage, type MetadataImage, type TopicImage } from './image.ts';
+import { validatePartitionState, validateTransition } from './partition-validation.ts';
+import { PersistentMap } from './persistent-map.ts';
+import { type RecordKind, type RecordValue, recordVersion } from './records.ts';
+import { isTopicName, normalizeTopicName } from './topic-name.ts';
 
-/** What became of a change. */
-export interface Replayed {
+export interface ReplayResult {
   readonly image: MetadataImage;
-  /** Set if the change was refused as a whole. */
-  readonly refused: RefusedChange | undefined;
+  /** Set if the whole change was skipped. */
+  readonly rejected: RejectedChange | undefined;
 }
 
-/**
- * `isUnreadable`: another version wrote it. A node that meets such a record cannot follow any further
- * and must stop; a bad record, in contrast, is bad on every node alike.
- */
-export interface RefusedChange {
+/** The first record of a change that could not be applied. */
+interface RejectedChange {
+  /**
+   * True if another software version wrote the record, in which case this node must stop. A merely
+   * invalid record is safe to skip, because every node skips it.
+   */
   readonly isUnreadable: boolean;
   readonly index: number;
   readonly kind: RecordKind | 'unknown';
   readonly reason: string;
 }
 
-/** Folds one change. `revision` is the index of its entry, greater than that of the image. */
+/** Applies one change. `revision` is its Raft log index. */
 export function replay(
   image: MetadataImage,
   revision: Revision,
   records: Iterable<MetadataRecord>,
-): Replayed {
-  invariant(revision > image.revision, 'a change is folded once, in order');
+): ReplayResult {
+  invariant(revision > image.revision, 'changes must be replayed in order, exactly once');
   const draft = openDraft(image, revision);
-  const refused = replayAll(draft, records);
-  return refused === undefined
-    ? { image: sealDraft(draft), refused }
-    : { image: Object.freeze({ ...image, revision }), refused };
+  const rejected = replayAll(draft, records);
+  return rejected === undefined
+    ? { image: sealDraft(draft), rejected }
+    : { image: Object.freeze({ ...image, revision }), rejected };
 }
 
 /**
- * Rebuilds an image from the records of a snapshot. Whoever made it holds what it says, so a record that is
- * refused here was accepted by another version. Nothing can be put in the place of the whole: whoever went
- * on without it would take every topic for deleted.
+ * Rebuilds an image from a snapshot. Any rejected record counts as unreadable: the snapshot's
+ * author accepted it, and skipping a snapshot would make every topic look deleted.
  */
-export function replaySnapshot(revision: Revision, records: Iterable<MetadataRecord>): Replayed {
+export function replaySnapshot(
+  revision: Revision,
+  records: Iterable<MetadataRecord>,
+): ReplayResult {
   const draft = openDraft(emptyImage, revision);
-  const refused = replayAll(draft, records);
-  return refused === undefined
-    ? { image: sealDraft(draft), refused }
-    : { image: emptyImage, refused: { ...refused, isUnreadable: true } };
+  const rejected = replayAll(draft, records);
+  return rejected === undefined
+    ? { image: sealDraft(draft), rejected }
+    : { image: emptyImage, rejected: { ...rejected, isUnreadable: true } };
 }
 
 /**
- * Why this node has to end, or undefined. A record of a later version ends it: it cannot know what it would mean to
- * skip it. So does a feature level that it does not speak, before there is such a record: until then a controller
- * would vote and decide as before, and a broker ask in vain to be registered.
+ * Returns why this node must stop, if it must: it met an unreadable record or an unsupported
+ * feature level. Without the level check, an outdated controller would keep voting and deciding,
+ * and an outdated broker would retry its registration forever.
  */
-export function whyUnreadable({ image, refused }: Replayed): string | undefined {
+export function incompatibilityReason({ image, rejected }: ReplayResult): string | undefined {
   const { featureMax } = featureLevels;
   if (image.featureLevel > featureMax)
-    return `the cluster is at feature level ${image.featureLevel}; this version speaks up to ${featureMax}: start a later one`;
-  if (refused?.isUnreadable !== true) return undefined;
-  return `the metadata has a record that this version cannot read: ${refused.reason}`;
+    return `the cluster is at feature level ${image.featureLevel}, but this version supports only up to level ${featureMax}; upgrade this node`;
+  if (rejected?.isUnreadable !== true) return undefined;
+  return `the metadata has a record that this version cannot read: ${rejected.reason}`;
 }
 
-/** Folds records into the draft until one is refused. */
+/** Applies records until one is rejected. */
 function replayAll(
   draft: ImageDraft,
   records: Iterable<MetadataRecord>,
-): RefusedChange | undefined {
+): RejectedChange | undefined {
   let index = 0;
-  for (const one of records) {
-    const refused = replayOne(draft, one, index++);
-    if (refused !== undefined) return refused;
+  for (const record of records) {
+    const rejected = replayRecord(draft, record, index++);
+    if (rejected !== undefined) return rejected;
   }
   return undefined;
 }
 
-function replayOne(
+function replayRecord(
   draft: ImageDraft,
-  one: MetadataRecord,
+  record: MetadataRecord,
   index: number,
-): RefusedChange | undefined {
-  const { body, version } = one;
+): RejectedChange | undefined {
+  const { body, version } = record;
   if (body === undefined || version !== recordVersion) {
-    const what =
+    const problem =
       version === recordVersion
-        ? 'one of a kind that only a later version knows'
-        : `one of format ${version}, not ${recordVersion}`;
-    // Of a refused snapshot there is no image that would tell the level.
-    const reason = `${what}, at feature level ${draft.featureLevel}`;
+        ? 'unknown record type from a newer version'
+        : `record format ${version} instead of ${recordVersion}`;
+    // Include the level here, because a rejected snapshot leaves no image to read it from.
+    const reason = `${problem}, at feature level ${draft.featureLevel}`;
     return { isUnreadable: true, index, kind: body?.kind ?? 'unknown', reason };
   }
   const reason = replayBody(draft, body);
   return reason === undefined ? undefined : { isUnreadable: false, index, kind: body.kind, reason };
 }
 
-/** A sentence about what is wrong with the record, or undefined and the draft has it. */
+/** Applies a record to the draft. Like the functions below, returns a message if it is invalid. */
 function replayBody(
   draft: ImageDraft,
   body: NonNullable<MetadataRecord['body']>,
 ): string | undefined {
   switch (body.kind) {
     case 'brokerRegistered':
+      return registerBroker(draft, body.value);
     case 'brokerFenced':
+      return updateBroker(draft, body.value, (broker) => ({ ...broker, state: 'fenced' }));
     case 'brokerUnfenced':
+      return updateBroker(draft, body.value, (broker) => ({
+        ...broker,
+        state: 'active',
+        storedEpoch: broker.brokerEpoch,
+      }));
     case 'brokerStopping':
-    case 'brokerIntentChanged':
+      return updateBroker(draft, body.value, (broker) => ({ ...broker, state: 'stopping' }));
     case 'brokerStamped':
+      return updateBroker(draft, body.value, (broker) =>
+        withStamp(broker, body.value.storageStamp),
+      );
+    case 'brokerIntentChanged': {
+      const { nodeId, intent } = body.value;
+      if (intent === 'unspecified') return 'the broker intent must be serve, drain or remove';
+      return updateBroker(draft, { nodeId }, (broker) => ({ ...broker, intent }));
+    }
     case 'brokerRemoved':
-      return replayBroker(draft, body);
+      return removeBroker(draft, body.value.nodeId);
     case 'topicCreated':
+      return createTopic(draft, body.value);
     case 'topicDeleted':
     case 'topicConfigChanged':
     case 'partitionsAdded':
     case 'partitionChanged':
     case 'roundOpened':
     case 'partitionElected':
-      return replayTopic(draft, body);
+      return updateTopic(draft, body);
     case 'clusterFormed':
+      return initializeCluster(draft, body.value);
     case 'featureLevelFinalised':
+      return setFeatureLevel(draft, body.value.level);
     case 'votersChanged':
+      return setVoters(draft, body.value.voters);
     case 'producerIdsAllocated':
+      return allocateProducerIds(draft, body.value);
     case 'requestDone':
-      return replayCluster(draft, body);
+      return rememberRequest(draft, body.value);
   }
+}
+
+function registerBroker(draft: ImageDraft, value: BrokerRegistered): string | undefined {
+  const { nodeId, incarnationId, storageId, storedEpoch, storageStamp } = value;
+  if (nodeId < 1) return `invalid node ID ${nodeId}; expected 1 or greater`;
+  if (!isUuid(incarnationId)) return 'the incarnation ID is not a UUID';
+  if (!isUuid(storageId)) return 'the storage ID is not a UUID';
+  const error = validateAddress(value);
+  if (error !== undefined) return error;
+  const before = draft.brokers.get(nodeId);
+  const epoch = value.brokerEpoch === 0 ? brokerEpoch(draft.revision) : value.brokerEpoch;
+  if (epoch > draft.revision) return `broker epoch ${epoch} is greater than the current revision`;
+  if (before !== undefined && epoch <= before.brokerEpoch) {
+    return `broker epoch ${epoch} is not greater than the previous epoch ${before.brokerEpoch}`;
+  }
+  const broker: BrokerImage = {
+    ...value,
+    brokerEpoch: epoch,
+    storedEpoch,
+    storageStamp,
+    state: 'fenced',
+    intent: before?.intent ?? 'serve',
+  };
+  draft.brokers = draft.brokers.set(nodeId, broker, draft.owner);
+  return undefined;
+}
+
+function validateAddress(value: BrokerRegistered): string | undefined {
+  const { host, port, peerHost, peerPort, rack } = value;
+  for (const candidate of [port, peerPort])
+    if (candidate < 1 || candidate > 65_535)
+      return `invalid port ${candidate}; expected 1 to 65535`;
+  for (const candidate of [host, peerHost])
+    if (candidate === '' || candidate.length > 255)
+      return 'a host name must have 1 to 255 characters';
+  return rack.length > 64
+    ? `the rack name has ${rack.length} characters; the limit is 64`
+    : undefined;
+}
+
+/**
+ * Replaces a broker with the result of `change`, which may instead return an error. Records about
+ * an earlier incarnation are invalid (rule B3.9).
+ */
+function updateBroker(
+  draft: ImageDraft,
+  target: { readonly nodeId: NodeId; readonly brokerEpoch?: BrokerEpoch },
+  change: (broker: BrokerImage) => BrokerImage | string,
+): string | undefined {
+  const broker = draft.brokers.get(target.nodeId);
+  if (broker === undefined) return `broker ${target.nodeId} is not registered`;
+  if (target.brokerEpoch !== undefined && target.brokerEpoch !== broker.brokerEpoch) {
+    return `epoch ${target.brokerEpoch} of broker ${target.nodeId} is not the registered one, ${broker.brokerEpoch}`;
+  }
+  const after = change(broker);
+  if (typeof after === 'string') return after;
+  draft.brokers = draft.brokers.set(target.nodeId, after, draft.owner);
+  return undefined;
+}
+
+function withStamp(broker: BrokerImage, storageStamp: number): BrokerImage | string {
+  if (storageStamp >= broker.storageStamp) return { ...broker, storageStamp };
+  return `the storage stamp of broker ${broker.nodeId} decreased from ${broker.storageStamp} to ${storageStamp}`;
+}
+
+function removeBroker(draft: ImageDraft, nodeId: NodeId): string | undefined {
+  const replicas = draft.hosting.get(nodeId)?.replicas ?? 0;
+  if (replicas > 0) return `broker ${nodeId} still holds ${replicas} replicas`;
+  if (!draft.brokers.has(nodeId)) return `broker ${nodeId} is not registered`;
+  draft.brokers = draft.brokers.delete(nodeId, draft.owner);
+  return undefined;
+}
+
+type TopicUpdate = Extract<
+  NonNullable<MetadataRecord['body']>,
+  {
+    kind:
+      | 'topicDeleted'
+      | 'topicConfigChanged'
+      | 'partitionsAdded'
+      | 'partitionChanged'
+      | 'roundOpened'
+      | 'partitionElected';
+  }
+>;
+
+function updateTopic(draft: ImageDraft, body: TopicUpdate): string | undefined {
+  const topic = getDraftTopic(draft, body.value.topicId);
+  if (topic === undefined) return `topic ${body.value.topicId} does not exist`;
+  switch (body.kind) {
+    case 'topicDeleted':
+      dropTopic(draft, topic);
+      return undefined;
+    case 'topicConfigChanged': {
+      const { config } = body.value;
+      putTopic(draft, { ...topic, config, settings: readTopicSettings(config) });
+      return undefined;
+    }
+    case 'partitionsAdded':
+      return addPartitions(draft, topic, body.value.partitions);
+    case 'partitionChanged':
+    case 'roundOpened':
+    case 'partitionElected':
+      return updatePartition(draft, topic, body);
+  }
+}
+
+function createTopic(draft: ImageDraft, value: TopicCreated): string | undefined {
+  const { topicId, name, config, isInternal } = value;
+  const normalized = normalizeTopicName(name);
+  if (!isUuid(topicId)) return 'the topic ID is not a UUID';
+  if (!isTopicName(name)) return `invalid topic name ${JSON.stringify(name)}`;
+  if (draft.topics.has(topicId)) return `topic ${topicId} already exists`;
+  if (draft.topicIds.has(normalized))
+    return `a topic named ${name}, or with a colliding name, already exists`;
+  const topic: TopicImage = {
+    topicId,
+    name,
+    isInternal,
+    config,
+    settings: readTopicSettings(config),
+    partitions: PersistentMap.empty(),
+  };
+  putTopic(draft, topic);
+  draft.topicIds = draft.topicIds.set(normalized, topicId, draft.owner);
+  return addPartitions(draft, topic, value.partitions);
+}
+
+function addPartitions(
+  draft: ImageDraft,
+  topic: TopicImage,
+  partitions: readonly PartitionState[],
+): string | undefined {
+  const count = topic.partitions.size + partitions.length;
+  if (partitions.length === 0 || count > limits.maxTopicPartitions) {
+    return `cannot add ${partitions.length} partitions for a total of ${count}; expected 1 to ${limits.maxTopicPartitions}`;
+  }
+  let current = topic;
+  for (const [i, state] of partitions.entries()) {
+    const expected = topic.partitions.size + i;
+    if (state.partition !== expected) {
+      return `partition ${state.partition} is out of sequence; expected ${expected}`;
+    }
+    const error = validatePartitionState(draft, topic, state);
+    if (error !== undefined) return partitionError(topic.topicId, state, error);
+    current = putPartition(draft, current, undefined, state);
+  }
+  return undefined;
+}
+
+function updatePartition(
+  draft: ImageDraft,
+  topic: TopicImage,
+  body: Extract<TopicUpdate, { kind: 'partitionChanged' | 'roundOpened' | 'partitionElected' }>,
+): string | undefined {
+  const { state } = body.value;
+  if (state === undefined) return 'the record has no partition state';
+  const before = topic.partitions.get(state.partition);
+  if (before === undefined) return `topic ${topic.name} has no partition ${state.partition}`;
+  const error =
+    validateTransition(body.kind, before, state) ?? validatePartitionState(draft, topic, state);
+  if (error !== undefined) return partitionError(topic.topicId, state, error);
+  putPartition(draft, topic, before, state);
+  return undefined;
+}
+
+function partitionError(topicId: TopicId, state: PartitionState, error: string): string {
+  return `partition ${topicId}/${state.partition}: ${error}`;
+}
+
+function initializeCluster(
+  draft: ImageDraft,
+  { clusterId, voters, featureLevel }: RecordValue<'clusterFormed'>,
+): string | undefined {
+  if (draft.clusterId !== undefined) return `the cluster already has ID ${draft.clusterId}`;
+  if (!isUuid(clusterId)) return 'the cluster ID is not a UUID';
+  Object.assign(draft, { clusterId, voters, featureLevel });
+  return undefined;
+}
+
+function setFeatureLevel(draft: ImageDraft, level: number): string | undefined {
+  if (level < draft.featureLevel)
+    return `feature level ${level} is below the finalised level ${draft.featureLevel}`;
+  draft.featureLevel = level;
+  return undefined;
+}
+
+function setVoters(draft: ImageDraft, voters: MetadataImage['voters']): string | undefined {
+  if (!voters.some((voter) => !voter.isLearner)) return 'the quorum needs at least one voter';
+  if (new Set(voters.map(({ nodeId }) => nodeId)).size < voters.length)
+    return 'the voter set contains a node twice';
+  draft.voters = voters;
+  return undefined;
+}
+
+/** A block that starts below the next free ID would allocate an ID twice (rule B6.1). */
+function allocateProducerIds(
+  draft: ImageDraft,
+  { first, count }: ProducerIdsAllocated,
+): string | undefined {
+  if (count < 1 || first < draft.nextProducerId || !Number.isSafeInteger(first + count)) {
+    return `invalid block of ${count} producer IDs starting at ${first}; the next free ID is ${draft.nextProducerId}`;
+  }
+  draft.nextProducerId = producerId(first + count);
+  return undefined;
+}
+
+function rememberRequest(draft: ImageDraft, value: RequestDone): string | undefined {
+  const { requestId, answer } = value;
+  const { owner, requests } = draft;
+  if (requestId === '' || requestId.length > limits.maxClientIdBytes)
+    return `a request ID must have 1 to ${limits.maxClientIdBytes} characters`;
+  if (answer.length > limits.maxRememberedResponseBytes)
+    return `the stored response has ${answer.length} bytes; the limit is ${limits.maxRememberedResponseBytes}`;
+  if (requests.byId.has(requestId)) return `request ${requestId} was already applied`;
+  const revision = value.revision === 0 ? draft.revision : value.revision;
+  let byId = requests.byId.set(requestId, { answer: copyUnpooled(answer), revision }, owner);
+  let order = requests.order.set(requests.next, requestId, owner);
+  let { first } = requests;
+  for (; order.size > limits.maxRememberedRequests; first++) {
+    const oldest = order.get(first);
+    order = order.delete(first, owner);
+    if (oldest !== undefined) byId = byId.delete(oldest, owner);
+  }
+  draft.requests = { byId, order, first, next: requests.next + 1 };
+  return undefined;
 }

@@ -1,16 +1,15 @@
 /**
- * The records that rebuild an image from nothing, in an order that replay accepts: the cluster, its
- * brokers, then the topics. Yielded piece by piece, so that a large image never exists twice in memory.
+ * Converts an image into the records that rebuild it, in an order that replay accepts. Records are
+ * yielded lazily, so that a large image is never duplicated in memory.
  */
 import type { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
 import { producerId } from '../model/ids.ts';
 import type { BrokerImage, MetadataImage, TopicImage } from './image.ts';
 import { record } from './records.ts';
 
-/** Partitions in one record. */
-const chunk = 1000;
+const partitionsPerRecord = 1000;
 
-/** All records of a snapshot of this image; its revision travels beside them. */
+/** The image's revision is not among the records and must be transmitted separately. */
 export function* snapshotRecords(image: MetadataImage): IterableIterator<MetadataRecord> {
   const { clusterId, voters, featureLevel, nextProducerId } = image;
   if (clusterId !== undefined) yield record('clusterFormed', { clusterId, voters, featureLevel });
@@ -42,9 +41,12 @@ function* topicRecords(topic: TopicImage): IterableIterator<MetadataRecord> {
     name,
     isInternal,
     config,
-    partitions: partitions.slice(0, chunk),
+    partitions: partitions.slice(0, partitionsPerRecord),
   });
-  for (let from = chunk; from < partitions.length; from += chunk) {
-    yield record('partitionsAdded', { topicId, partitions: partitions.slice(from, from + chunk) });
+  for (let from = partitionsPerRecord; from < partitions.length; from += partitionsPerRecord) {
+    yield record('partitionsAdded', {
+      topicId,
+      partitions: partitions.slice(from, from + partitionsPerRecord),
+    });
   }
 }

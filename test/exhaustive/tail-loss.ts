@@ -5,10 +5,13 @@
  * state changes and the election are the controller's own code.
  */
 
-import { decideRound, type RoundRules } from '../../controller/state/core/election-round.ts';
-import { electedState } from '../../controller/state/core/elections.ts';
-import { type LogTrust, releasePartitions } from '../../controller/state/core/fencing.ts';
-import { stepped, union, withIsr, without } from '../../controller/state/core/partition-step.ts';
+import { type LogTrust, releasePartitions } from '../../controller/state/core/brokers/fencing.ts';
+import {
+  evaluateElection,
+  type RoundRules,
+} from '../../controller/state/core/elections/election.ts';
+import { electedState } from '../../controller/state/core/elections/election-tracker.ts';
+import { nextState, union, withIsr, without } from '../../controller/state/core/partition-state.ts';
 import type { ClusterRules } from '../../controller/state/core/rules.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
 import { type PartitionState, record } from '../../proto/metadata/records.ts';
@@ -53,8 +56,8 @@ export function searchTailLoss(options: TailLossOptions): { states: number; viol
   for (const [path, model] of queue) {
     const violation = search.check(model);
     if (violation !== undefined) return { states: seen.size, violation: `${violation}: ${path}` };
-    for (const [action, stepped] of search.steps(model)) {
-      const next = search.acknowledge(stepped);
+    for (const [action, nextState] of search.steps(model)) {
+      const next = search.acknowledge(nextState);
       const key = stateKey(next);
       if (seen.has(key)) continue;
       seen.add(key);
@@ -152,7 +155,7 @@ class TailLossModel {
     const { log, verifiedEnd: epochStart } = replicaOf(model, leader);
     const change = (sets: Partial<PartitionState>): Model => ({
       ...model,
-      partition: stepped(this.#topic, partition, sets),
+      partition: nextState(this.#topic, partition, sets),
     });
     if (log.length < this.#options.maxRecords)
       yield ['append', withReplica(model, leader, { log: log + partition.leaderEpoch })];
@@ -201,10 +204,10 @@ class TailLossModel {
         isSuspect: false,
       };
     });
-    const verdict = decideRound(
+    const verdict = evaluateElection(
       {
         ...partition,
-        answers,
+        reports: answers,
         minInsyncReplicas: this.#options.copies,
         reachable: [],
         decidableSinceMs: undefined,

@@ -7,7 +7,7 @@ import { everyRule as everyLogRule } from '../../broker/storage/core/rules.ts';
 import { everyProducerRule } from '../../client/producer/core/rules.ts';
 import { everyRule as everyQuorumRule } from '../../controller/raft/core/rules.ts';
 import { everyStoreRule } from '../../controller/raft/core/store-rules.ts';
-import { everyRoundRule } from '../../controller/state/core/election-round.ts';
+import { everyRoundRule } from '../../controller/state/core/elections/election.ts';
 import { everyClusterRule } from '../../controller/state/core/rules.ts';
 import type { Mutant } from './mutants.ts';
 

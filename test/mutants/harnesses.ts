@@ -6,7 +6,7 @@ import { runRandomLeaseTest } from '../broker/cluster/core/random-lease-run.ts';
 import { runCommitSimulation } from '../broker/coordinator/group/core/commit-simulation.ts';
 import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
-import { walkHistory } from '../controller/state/history-walk.ts';
+import { runRandomizedHistory } from '../controller/state/randomized-history.ts';
 import { searchTailLoss } from '../exhaustive/tail-loss.ts';
 import { runRandomizedQuorum } from '../scenario/raft/randomized.ts';
 import { breakRule } from '../scenario/replication/break-rule.ts';
@@ -85,7 +85,9 @@ export const harnesses: readonly Harness[] = [
     cores: ['cluster'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walkHistory(seed, { steps: 150, broken: brokenOf('cluster', mutant) })),
+      whatBroke(() =>
+        runRandomizedHistory(seed, { steps: 150, broken: brokenOf('cluster', mutant) }),
+      ),
   },
   quorumWalkOf('walk of a quorum', { voters: 5, spares: 0, steps: 200 }),
   quorumWalkOf('walk, voters change', { voters: 3, spares: 2, steps: 300 }),

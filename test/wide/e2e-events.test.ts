@@ -51,7 +51,7 @@ it('what an active controller recorded is told by the next one, with who decides
   const elections = events.filter(({ kind }) => kind === 'controller-elected');
   expect(elections.length).toBeGreaterThan(1);
   expect(elections.at(-1)).toMatchObject({
-    reason: 'the former one is not heard any more',
+    reason: 'the previous active controller stopped responding',
     evidence: expect.objectContaining({ former: String(controller) }) as unknown,
   });
   const sequences = events.map(({ sequence }) => sequence);

@@ -45,7 +45,7 @@ it('messages are late while leaders move and stop, and not even a write at leade
   const reached = await runSeeds(1, 10, { variants: ['delayed'] });
   expect(reached.get('hand-over-cancelled')).toBeGreaterThan(0);
   const fences = [...reached.keys()].filter((what) => what.startsWith('broker-fenced '));
-  expect(fences).toEqual(['broker-fenced orderly stop']);
+  expect(fences).toEqual(['broker-fenced controlled shutdown']);
   for (const cutShort of ['shutdown-timed-out', 'shutdown-without-controller'])
     expect(reached.get(cutShort), 'it would excuse a loss').toBeUndefined();
 });

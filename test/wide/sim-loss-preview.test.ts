@@ -106,7 +106,7 @@ it('a replica that has all that was written at all is not said to lack nothing o
   third.start();
   await time.advance(4_000);
   expect(await preview()).toMatchObject([
-    { node: 4, why: 'has what was acknowledged at acks=all, but may lack writes at semi-sync' },
+    { node: 4, why: 'has all records acknowledged at acks=all, but may lack semi-sync writes' },
   ]);
 });
 

@@ -17,8 +17,8 @@ import type {
   TopicTelemetry,
 } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
+import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
-import { isUnderReplicated, minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { ClusterStatus } from '../node-view.ts';
@@ -167,7 +167,7 @@ function partitionRow(handle: number, topic: TopicImage, state: PartitionState):
     partitionEpoch,
     replicas,
     isr,
-    minInsyncReplicas: minimumOf(topic, state),
+    minInsyncReplicas: partitionMinIsr(topic, state),
     isUnderReplicated: isUnderReplicated(state),
     elr,
     semiSync: state.semiSyncMembers,

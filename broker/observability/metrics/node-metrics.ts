@@ -1,6 +1,7 @@
 /** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
+
+import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
-import { isUnderReplicated, minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
@@ -180,7 +181,7 @@ function* hostedPartitionHealth(
     yield {
       isLeader: leader === nodeId,
       isUnderReplicated: isUnderReplicated(partition),
-      isUnderMinIsr: isr.length < minimumOf(topic, partition),
+      isUnderMinIsr: isr.length < partitionMinIsr(topic, partition),
     };
   }
 }

@@ -8,8 +8,8 @@
  * watermarks too (rule B2.5); (2) it never cuts below its own watermark, except after a committed unclean
  * election or a lost quorum (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
  */
-import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
-import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
+import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
+import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
@@ -93,7 +93,9 @@ export function onStreamAnswered(
 function mayDiffer(state: PartitionState): boolean {
   const { metadata, log } = state;
   if (metadata?.settings.isCompacted !== true) return false;
-  return log.end > log.start && isFromBeforeLoss(followedEpoch(state), metadata.uncleanEpoch);
+  return (
+    log.end > log.start && predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch)
+  );
 }
 
 /** The leader has all of its offsets: this cut tells of no loss. */
@@ -217,8 +219,9 @@ function mayHaveMissedLoss(
   since: number = verifiedEpoch,
 ): boolean {
   const unclean = metadata?.uncleanEpoch;
-  if (isFromBeforeLoss(since, unclean) && !isFromBeforeLoss(epoch, unclean)) return true;
-  return hasForgottenEpochs(since, epoch);
+  if (predatesUncleanElection(since, unclean) && !predatesUncleanElection(epoch, unclean))
+    return true;
+  return epochsSpanQuorumRecovery(since, epoch);
 }
 
 /** It has records from before such an election. A copy that began after it has verified nothing, and has none. */

@@ -6,7 +6,7 @@
  *
  * Invariant: the watermark waits for one such follower at a time, and for one that has stopped only once.
  */
-import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
+import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { lagMs } from './lag.ts';
 import type { Leader, PartitionState, Progress } from './state.ts';
@@ -88,7 +88,7 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
   const { isr } = leader.committed;
   if (isr.length >= replicas.length) return nobody; // Asked at every report and tick: mostly all are in.
   // Another member would decide a round without this leader, which stays eligible and may have to empty its log (rule 6.6).
-  if (isFromBeforeLoss(state.verifiedEpoch, state.metadata?.uncleanEpoch)) return nobody;
+  if (predatesUncleanElection(state.verifiedEpoch, state.metadata?.uncleanEpoch)) return nobody;
   const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
   const found: Candidate[] = [];
   for (const { nodeId, isEligible } of replicas) {

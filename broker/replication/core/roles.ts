@@ -5,7 +5,7 @@
  * leader" was applied, nothing is taken from, sent to or acknowledged under a lower epoch: that is
  * the promise on which elections rest (rule 6.5).
  */
-import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
+import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
@@ -57,7 +57,7 @@ function wasLetIn(
   // A snapshot may pass over its time in the set: only who leaves that becomes eligible.
   const hasLeft = wasOutside && !before.elr.includes(self) && elr.includes(self);
   // The sets after a lost quorum may be from before the suspicion.
-  return hasLeft && !hasForgottenEpochs(before.leaderEpoch, leaderEpoch);
+  return hasLeft && !epochsSpanQuorumRecovery(before.leaderEpoch, leaderEpoch);
 }
 
 /** Answers an open round again: the answer was lost, or the controller is another one. */

@@ -9,7 +9,7 @@
  *
  * Invariant: it is durable before the first report that counts in its epoch.
  */
-import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
+import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { type EpochHistory, latestEpoch } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
@@ -40,7 +40,8 @@ export function agreedEpoch(verified: LeaderEpoch | undefined, history: EpochHis
  */
 export function forgetLostEpoch(state: PartitionState, effects: Effect[]): void {
   const { metadata, persistingEpoch } = state;
-  if (persistingEpoch === 0 || !isFromBeforeLoss(persistingEpoch, metadata?.uncleanEpoch)) return;
+  if (persistingEpoch === 0 || !predatesUncleanElection(persistingEpoch, metadata?.uncleanEpoch))
+    return;
   state.verifiedEpoch = leaderEpoch(0);
   state.persistingEpoch = leaderEpoch(0);
   effects.push({ kind: 'forget-verified-epoch' });

@@ -1,39 +1,66 @@
 /**
- * The proposals that one leader sends together. Each is judged by itself; those that are accepted are
- * one change. What a running reassignment can do next follows in the same change, as a step of its own:
- * the answer names the epoch before it, so the leader proposes nothing more until it has that step
- * from its metadata, with the sets and the minimum that go with it. The round for a leader that gives way
- * is in the same change too, so that no image has the shrink without it.
+ * AlterPartitions: a leader's proposals to change the ISR or semi-sync set, or to give up
+ * leadership. Each is a compare-and-set on one partition (rules B3.2 to B3.8, 6.5).
+ *
+ * Invariants:
+ * 1. A proposal is accepted only if its broker, leader and partition epochs are current. A
+ *    resignation need not match the partition epoch.
+ * 2. An added replica must be eligible, and must still have the broker epoch that the leader saw.
+ * 3. An accepted proposal always raises the partition epoch, which invalidates earlier proposals.
+ * 4. k, the semi-sync replica count that elections rely on, rises only with a `settle` proposal.
  */
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import type { MetadataRecord } from '../../../proto/metadata/records.ts';
+
+import { isServing, mayJoinIsr, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
+import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
+import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import {
+  type NodeId,
+  type PartitionNumber,
+  sameMembers,
+  type TopicId,
+} from '../../../proto/model/ids.ts';
 import {
   type BrokerEpoch,
+  type LeaderEpoch,
   type PartitionEpoch,
   partitionEpoch,
 } from '../../../proto/model/offset.ts';
-import { decideOffer } from './cut-off-leader.ts';
-import { decided, type EventDraft, type Outcome, refused } from './decision.ts';
-import { registeredBroker } from './heartbeat.ts';
-import { judgeProposal, type PartitionProposal, type ProposalVerdict } from './isr-change.ts';
-import { reassignmentSteps } from './reassignment.ts';
+import { registeredBroker } from './brokers/heartbeat.ts';
+import {
+  type Decided,
+  decided,
+  type EventDraft,
+  type Outcome,
+  type Rejection,
+  rejected,
+} from './decision.ts';
+import { type AvoidedBrokers, noAvoidedBrokers } from './elections/successor.ts';
+import {
+  electionStartedRecord,
+  formatPartition,
+  nextState,
+  partitionChangedRecord,
+  union,
+  withElection,
+  withIsr,
+  without,
+} from './partition-state.ts';
+import { advanceReassignment } from './reassignment.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import { noneShunned, type Shunned } from './successor.ts';
 
-export interface AlterPartitions {
+interface AlterPartitions {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
   readonly partitions: readonly PartitionProposal[];
 }
 
-export interface ProposalAnswer {
+export interface ProposalResult {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
-  /** Empty: committed. */
+  /** Empty if the proposal was accepted. */
   readonly code: ErrorCode | '';
-  /** The controller's own. */
+  /** This and the following fields hold the controller's state, even after a rejection. */
   readonly partitionEpoch: PartitionEpoch;
   readonly isr: readonly NodeId[];
   readonly semiSyncMembers: readonly NodeId[];
@@ -41,55 +68,60 @@ export interface ProposalAnswer {
 }
 
 /**
- * Decides all proposals of one message: an answer to each, in their order. Where a partition is named
- * again nothing is decided, since the image does not have the first decision yet; it is asked again.
+ * Decides each proposal independently and commits the accepted ones as one change. A second
+ * proposal for the same partition is left undecided, and the leader retries it.
+ *
+ * Reassignment steps that become possible follow in the same change. The result carries the
+ * partition epoch from before those steps, so the leader must learn of them from the metadata
+ * before it can propose again. A yielding leader's election also starts in the same change, so that
+ * no image shows the ISR shrink without it.
  */
 export function decideAlterPartitions(
   image: MetadataImage,
   request: AlterPartitions,
   rules: ClusterRules = everyClusterRule,
-  shunned: Shunned = noneShunned,
-): Outcome<readonly ProposalAnswer[]> {
+  avoided: AvoidedBrokers = noAvoidedBrokers,
+): Outcome<readonly ProposalResult[]> {
   const broker = registeredBroker(image, request, rules);
   if ('code' in broker) return broker;
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
-  const answers: ProposalAnswer[] = [];
+  const results: ProposalResult[] = [];
   const seen = new Set<string>();
   for (const proposal of request.partitions) {
     const key = `${proposal.topicId}/${proposal.partition}`;
     if (seen.has(key)) {
-      answers.push(answerTo(image, proposal, undecided));
+      results.push(toResult(image, proposal, duplicateProposal));
       continue;
     }
     seen.add(key);
-    const verdict = judgeProposal(image, request.nodeId, proposal, rules);
-    const answer = answerTo(image, proposal, verdict);
+    const verdict = evaluateProposal(image, request.nodeId, proposal, rules);
+    const result = toResult(image, proposal, verdict);
     const topic = image.topics.get(proposal.topicId);
-    if (verdict.kind === 'refused' || topic === undefined) {
-      answers.push(answer);
+    if (verdict.kind === 'rejected' || topic === undefined) {
+      results.push(result);
       continue;
     }
     records.push(verdict.record);
     if (verdict.event !== undefined) events.push(verdict.event);
     const hosted = { topic, partition: verdict.state };
-    const round = decideOffer(image, hosted, proposal.offeredTo, rules);
-    // Told that its shrink was accepted, a leader that gives way would lead on until it hears of the round.
-    answers.push(round === undefined ? answer : { ...answer, code: 'FENCED_LEADER_EPOCH' });
-    const steps = round ?? reassignmentSteps(image, hosted, { shunned, rules });
+    const yielded = decideYield(image, hosted, proposal.offeredTo, rules);
+    // If a yielding leader saw success, it would keep leading until it learned of the election.
+    results.push(yielded === undefined ? result : { ...result, code: 'FENCED_LEADER_EPOCH' });
+    const steps = yielded ?? advanceReassignment(image, hosted, { avoided, rules });
     records.push(...steps.records);
     events.push(...steps.events);
   }
-  return decided(answers, records, events);
+  return decided(results, records, events);
 }
 
-const undecided = refused('OUTCOME_UNKNOWN', 'the partition is named twice');
+const duplicateProposal = rejected('OUTCOME_UNKNOWN', 'the request lists the partition twice');
 
-function answerTo(
+function toResult(
   image: MetadataImage,
   { topicId, partition }: PartitionProposal,
   verdict: ProposalVerdict,
-): ProposalAnswer {
+): ProposalResult {
   const state =
     verdict.kind === 'accepted'
       ? verdict.state
@@ -103,4 +135,325 @@ function answerTo(
     semiSyncMembers: state?.semiSyncMembers ?? [],
     semiSyncReplicas: state?.semiSyncReplicas ?? 0,
   };
+}
+
+export interface PartitionProposal {
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+  readonly leaderEpoch: LeaderEpoch;
+  readonly partitionEpoch: PartitionEpoch;
+  readonly isr: readonly { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch }[];
+  readonly semiSync: 'unspecified' | 'open' | 'settle' | 'close';
+  readonly semiSyncReplicas: number;
+  /**
+   * Completes a transfer: this replica has stored everything and the leader has stopped appending.
+   */
+  readonly handedOverTo?: NodeId | undefined;
+  /** The leader yields to this replica, because its followers cannot reach it (rule B3.20). */
+  readonly offeredTo?: NodeId | undefined;
+  /** The leader can no longer lead in this epoch. */
+  readonly resigns: boolean;
+  readonly reason: string;
+  readonly evidence: ReadonlyMap<string, string>;
+}
+
+type ProposalVerdict =
+  | {
+      readonly kind: 'accepted';
+      readonly state: PartitionState;
+      readonly record: MetadataRecord;
+      readonly event: EventDraft | undefined;
+    }
+  | Rejection;
+
+/** The caller has already verified the broker epoch of `sender`. */
+function evaluateProposal(
+  image: MetadataImage,
+  sender: NodeId,
+  proposal: PartitionProposal,
+  rules: ClusterRules = everyClusterRule,
+): ProposalVerdict {
+  const { topicId } = proposal;
+  const topic = image.topics.get(topicId);
+  if (topic === undefined)
+    return rejected('UNKNOWN_TOPIC', `topic ${topicId} does not exist`, { topicId });
+  const partition = topic.partitions.get(proposal.partition);
+  if (partition === undefined) {
+    const facts = { topic: topic.name, partition: proposal.partition };
+    return rejected(
+      'UNKNOWN_PARTITION',
+      `partition ${topic.name}/${proposal.partition} does not exist`,
+      facts,
+    );
+  }
+  const hosted = { topic, partition };
+  const stale = validateLeadership(hosted, sender, proposal, rules);
+  if (stale !== undefined) return stale;
+  if (proposal.resigns) return acceptResignation(hosted, sender, proposal, rules);
+  if (rules.comparesEpochs && proposal.partitionEpoch !== partition.partitionEpoch) {
+    const facts = { given: proposal.partitionEpoch, partitionEpoch: partition.partitionEpoch };
+    return rejected(
+      'STALE_PARTITION_EPOCH',
+      `${formatPartition(hosted)} is at partition epoch ${facts.partitionEpoch}, not ${facts.given}`,
+      facts,
+    );
+  }
+  // This needs the epoch check: a transfer may have been cancelled and restarted, with writes
+  // between.
+  if (proposal.handedOverTo !== undefined)
+    return acceptTransfer(hosted, proposal.handedOverTo, rules);
+  return (
+    validateIsr(image, hosted, proposal, rules) ??
+    validateSemiSync(hosted, proposal) ??
+    acceptIsrChange(hosted, proposal, rules)
+  );
+}
+
+function validateLeadership(
+  hosted: HostedPartition,
+  sender: NodeId,
+  proposal: PartitionProposal,
+  rules: ClusterRules,
+): Rejection | undefined {
+  const { partition } = hosted;
+  const facts = { leaderEpoch: partition.leaderEpoch, given: proposal.leaderEpoch };
+  if (rules.comparesEpochs && proposal.leaderEpoch < partition.leaderEpoch) {
+    return rejected(
+      'FENCED_LEADER_EPOCH',
+      `${formatPartition(hosted)}: leader epoch ${facts.given} is stale`,
+      facts,
+    );
+  }
+  if (proposal.leaderEpoch > partition.leaderEpoch) {
+    return rejected(
+      'UNKNOWN_LEADER_EPOCH',
+      `${formatPartition(hosted)}: leader epoch ${facts.given} is newer than the controller's`,
+      facts,
+    );
+  }
+  return partition.leader === sender
+    ? undefined
+    : rejected(
+        'NOT_LEADER',
+        `broker ${sender} is not the leader of ${formatPartition(hosted)}`,
+        facts,
+      );
+}
+
+function validateIsr(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  { isr }: PartitionProposal,
+  rules: ClusterRules,
+): Rejection | undefined {
+  const { partition } = hosted;
+  const members = isr.map(({ nodeId }) => nodeId);
+  const subject = formatPartition(hosted);
+  if (new Set(members).size < members.length) {
+    return rejected('INVALID_REQUEST', `${subject}: the proposed ISR lists a broker twice`);
+  }
+  const nonReplica = members.find((node) => !partition.replicas.includes(node));
+  if (nonReplica !== undefined) {
+    return rejected('INVALID_REQUEST', `${subject}: broker ${nonReplica} is not a replica`);
+  }
+  if (partition.leader === undefined || !members.includes(partition.leader)) {
+    return rejected('INVALID_REQUEST', `${subject}: the proposed ISR does not contain the leader`);
+  }
+  for (const { nodeId, brokerEpoch } of isr) {
+    const registered = image.brokers.get(nodeId)?.brokerEpoch;
+    const isAdded = !partition.isr.includes(nodeId);
+    const isSameIncarnation = registered === brokerEpoch || !rules.comparesMembers;
+    const mayJoin = !isAdded || !rules.admitsServing || mayJoinIsr(image, hosted, nodeId);
+    if (isSameIncarnation && mayJoin) continue;
+    const facts = { nodeId, judged: brokerEpoch, registered: registered ?? 'none' };
+    return rejected(
+      'INELIGIBLE_REPLICA',
+      `${subject}: broker ${nodeId} is not eligible to join the ISR`,
+      facts,
+    );
+  }
+  return undefined;
+}
+
+function validateSemiSync(
+  hosted: HostedPartition,
+  proposal: PartitionProposal,
+): Rejection | undefined {
+  const { partition } = hosted;
+  const { semiSync, semiSyncReplicas: k, isr } = proposal;
+  if (semiSync === 'unspecified') return undefined;
+  const subject = formatPartition(hosted);
+  // The leader evaluated semi-sync against the committed ISR, so the ISR must not change with it.
+  if (
+    !sameMembers(
+      isr.map(({ nodeId }) => nodeId),
+      partition.isr,
+    )
+  ) {
+    return rejected(
+      'INVALID_REQUEST',
+      `${subject}: one proposal cannot change both the ISR and the semi-sync set`,
+    );
+  }
+  if (semiSync === 'close') return undefined;
+  const max = semiSync === 'settle' ? partition.isr.length : partition.replicas.length;
+  if (Number.isInteger(k) && k >= 1 && k <= max) return undefined;
+  const facts = { k, from: 1, to: max };
+  return rejected(
+    'INVALID_REQUEST',
+    `${subject}: the semi-sync replica count is ${k}; expected 1 to ${max}`,
+    facts,
+  );
+}
+
+function acceptIsrChange(
+  hosted: HostedPartition,
+  proposal: PartitionProposal,
+  rules: ClusterRules,
+): ProposalVerdict {
+  const { topic, partition } = hosted;
+  const isr = proposal.isr.map(({ nodeId }) => nodeId);
+  const sets = withIsr(partition, isr, rules);
+  const semiSync = semiSyncAfter(partition, sets.semiSyncMembers, proposal);
+  const state = nextState(topic, partition, { ...sets, ...semiSync }, rules);
+  return {
+    kind: 'accepted',
+    state,
+    record: partitionChangedRecord(topic.topicId, state),
+    event: isrEvent(hosted, state, proposal),
+  };
+}
+
+/**
+ * `open` adds the ISR to the members and can only lower k, because earlier acknowledgements depend
+ * on the members and k of their time. `settle` may shrink the members and raise k, because k
+ * current ISR members have stored all of those records.
+ */
+function semiSyncAfter(
+  before: PartitionState,
+  members: readonly NodeId[],
+  { semiSync, semiSyncReplicas: k }: PartitionProposal,
+): Pick<PartitionState, 'semiSyncMembers' | 'semiSyncReplicas'> {
+  switch (semiSync) {
+    case 'unspecified':
+      return { semiSyncMembers: members, semiSyncReplicas: before.semiSyncReplicas };
+    case 'open': {
+      const isInUse = before.semiSyncMembers.length > 0;
+      return {
+        semiSyncMembers: union(members, before.isr),
+        semiSyncReplicas: isInUse ? Math.min(before.semiSyncReplicas, k) : k,
+      };
+    }
+    case 'settle':
+      return { semiSyncMembers: before.isr, semiSyncReplicas: k };
+    case 'close':
+      return { semiSyncMembers: [], semiSyncReplicas: 0 };
+  }
+}
+
+/** Starts an election after the leader restarted or failed a write. It may win again (rule 6.3). */
+function acceptResignation(
+  hosted: HostedPartition,
+  sender: NodeId,
+  proposal: PartitionProposal,
+  rules: ClusterRules,
+): ProposalVerdict {
+  const { topic, partition } = hosted;
+  const state = nextState(topic, partition, withElection(partition, 'resigned', rules), rules);
+  const evidence = { leaderEpoch: state.leaderEpoch, ...Object.fromEntries(proposal.evidence) };
+  const reason = proposal.reason === '' ? `broker ${sender} resigned as leader` : proposal.reason;
+  const event = {
+    kind: 'round-opened',
+    subject: formatPartition(hosted),
+    reason,
+    evidence,
+  } as const;
+  return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
+}
+
+function acceptTransfer(
+  hosted: HostedPartition,
+  successor: NodeId,
+  rules: ClusterRules,
+): ProposalVerdict {
+  const { topic, partition } = hosted;
+  const subject = formatPartition(hosted);
+  if (partition.successor !== successor) {
+    const facts = { successor, asked: partition.successor ?? 'none' };
+    return rejected(
+      'STALE_PARTITION_EPOCH',
+      `${subject}: no leadership transfer to broker ${successor} is in progress`,
+      facts,
+    );
+  }
+  const state = nextState(topic, partition, withElection(partition, 'planned', rules), rules);
+  const evidence = { leaderEpoch: state.leaderEpoch, successor };
+  const reason = 'the leadership transfer target has caught up with the leader';
+  const event = { kind: 'round-opened', subject, reason, evidence } as const;
+  return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
+}
+
+function isrEvent(
+  hosted: HostedPartition,
+  state: PartitionState,
+  proposal: PartitionProposal,
+): EventDraft | undefined {
+  const { partition } = hosted;
+  const isSame = sameMembers(partition.isr, state.isr);
+  if (isSame && proposal.semiSync === 'unspecified') return undefined;
+  const evidence = {
+    ...Object.fromEntries(proposal.evidence),
+    before: partition.isr.join(','),
+    isr: state.isr.join(','),
+    elr: state.elr.join(','),
+    semiSyncMembers: state.semiSyncMembers.join(','),
+    k: state.semiSyncReplicas,
+    leaderEpoch: state.leaderEpoch,
+  };
+  const subject = formatPartition(hosted);
+  if (!isSame) return { kind: 'isr-changed', subject, reason: proposal.reason, evidence };
+  const reason =
+    state.semiSyncMembers.length === 0
+      ? 'no acknowledged records depend on semi-sync replication any more'
+      : 'updated the replicas that elections must consult for semi-sync writes';
+  return { kind: 'semi-sync-changed', subject, reason, evidence };
+}
+
+/**
+ * Starts the election for a leader that yields because its followers cannot reach it (rule B3.20).
+ * Returns undefined if the leader still has min ISR, or if the others could not reach it either.
+ *
+ * The whole ISR moves to the ELR, so the old leader can win again if the others are really gone.
+ * The winner starts alone in the ISR and cannot yield until a follower has joined it. If no broker
+ * can reach any other, leadership therefore moves only once.
+ */
+function decideYield(
+  image: MetadataImage,
+  shrunk: HostedPartition,
+  successor: NodeId | undefined,
+  rules: ClusterRules,
+): Decided<undefined> | undefined {
+  const { topic, partition } = shrunk;
+  if (successor === undefined || partition.leader === undefined) return undefined;
+  const members = without([...partition.isr, ...partition.elr], [partition.leader]);
+  if (!members.includes(successor) || !isServing(image, successor)) return undefined;
+  const minimum = partitionMinIsr(topic, partition);
+  const others = without(partition.replicas, partition.isr).filter((node) =>
+    isServing(image, node),
+  );
+  if (partition.isr.length >= minimum || others.length < minimum) return undefined;
+  const election = { ...withElection(partition, 'planned', rules), successor };
+  const state = nextState(
+    topic,
+    partition,
+    { ...withIsr(partition, [], rules), ...election },
+    rules,
+  );
+  const reason = `broker ${partition.leader} yields leadership because its followers cannot reach it`;
+  const evidence = { leaderEpoch: state.leaderEpoch, successor };
+  return decided(
+    undefined,
+    [electionStartedRecord(topic.topicId, state)],
+    [{ kind: 'round-opened', subject: formatPartition(shrunk), reason, evidence }],
+  );
 }

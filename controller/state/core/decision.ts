@@ -1,36 +1,45 @@
 /**
- * What every decision of the controller is made of: (image, request) → records and a response, or a
- * refusal that leaves no trace.
+ * The common shape of controller decisions, and helpers that they share.
  *
- * A decision changes nothing by itself. Its records are one change: proposed, committed and replayed
- * as a whole; only then is anything told to anybody (rule B4.18). The active controller decides the
- * next request on the image that the undecided changes will give, and drops that image if it steps
- * down.
+ * A decision maps an image and a request either to records plus a response, or to a rejection. It
+ * does not change the metadata itself. The decision queue commits the records atomically, and only
+ * then sends the response (rule B4.18).
  */
-import type { MetadataRecord } from '../../../proto/metadata/records.ts';
+
+import {
+  type HostedPartition,
+  type MetadataImage,
+  type RememberedRequest,
+  type TopicImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
+import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
 import type { EventKind } from '../../../proto/model/events.ts';
+import type { PartitionNumber } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { revision } from '../../../proto/model/offset.ts';
 
-/** Records to commit, perhaps none, and what to answer once they are committed. */
+/** The records to commit, possibly none, and the response to send afterwards. */
 export interface Decided<Response> {
   readonly kind: 'decided';
   readonly records: readonly MetadataRecord[];
   readonly response: Response;
-  /** For the flight recorder, once committed. */
+  /** Added to the event journal after the commit. */
   readonly events: readonly EventDraft[];
 }
 
-/** Nothing is committed. */
-export interface Refused {
-  readonly kind: 'refused';
+/** A rejected request. Nothing is committed. */
+export interface Rejection {
+  readonly kind: 'rejected';
   readonly code: ErrorCode;
   readonly message: string;
   readonly facts: ErrorFacts;
 }
 
-export type Outcome<Response> = Decided<Response> | Refused;
+export type Outcome<Response> = Decided<Response> | Rejection;
 
-/** An event before it has a number and a time. */
+/** An event that the journal has not yet given a sequence number and timestamp. */
 export interface EventDraft {
   readonly kind: EventKind;
   /** Such as `orders/3` or `broker 2`. */
@@ -39,7 +48,6 @@ export interface EventDraft {
   readonly evidence: Readonly<Record<string, string | number>>;
 }
 
-/** A decision with everything that it carries. */
 export function decided<Response>(
   response: Response,
   records: readonly MetadataRecord[] = [],
@@ -48,7 +56,76 @@ export function decided<Response>(
   return { kind: 'decided', records, response, events };
 }
 
-/** A refusal with the value and what would have been accepted. */
-export function refused(code: ErrorCode, message: string, facts: ErrorFacts = {}): Refused {
-  return { kind: 'refused', code, message, facts };
+/** `message` should state the offending value and what would be accepted. */
+export function rejected(code: ErrorCode, message: string, facts: ErrorFacts = {}): Rejection {
+  return { kind: 'rejected', code, message, facts };
+}
+
+function findTopic(image: MetadataImage, name: string): TopicImage | Rejection {
+  return (
+    topicNamed(image, name) ??
+    rejected('UNKNOWN_TOPIC', `topic ${JSON.stringify(name.slice(0, 300))} does not exist`)
+  );
+}
+
+/** Looks up a topic by name, rejecting unknown and internal topics. */
+export function findAlterableTopic(image: MetadataImage, name: string): TopicImage | Rejection {
+  const topic = findTopic(image, name);
+  if ('code' in topic || !topic.isInternal) return topic;
+  return rejected('INVALID_TOPIC', `topic "${name}" is internal and cannot be altered or deleted`);
+}
+
+/** Looks up a partition by topic name, rejecting an unknown topic or partition. */
+export function findPartition(
+  image: MetadataImage,
+  name: string,
+  partition: PartitionNumber,
+): HostedPartition | Rejection {
+  const topic = findTopic(image, name);
+  if ('code' in topic) return topic;
+  const state = topic.partitions.get(partition);
+  if (state !== undefined) return { topic, partition: state };
+  const { size } = topic.partitions;
+  const facts = { topic: name, partition, partitions: size };
+  return rejected(
+    'UNKNOWN_PARTITION',
+    `partition ${partition} does not exist; topic "${name}" has partitions 0 to ${size - 1}`,
+    facts,
+  );
+}
+
+/** Returns the stored response, or undefined if the request was not applied or has been evicted. */
+export function findAppliedRequest(
+  image: MetadataImage,
+  requestId: string,
+): RememberedRequest | undefined {
+  return requestId === '' ? undefined : image.requests.byId.get(requestId);
+}
+
+/**
+ * Adds a record that stores the response in the same change, so that a retry through any broker or
+ * controller gets the original response (rule 6.13). Rejections are not stored. Nor are decisions
+ * without records, unless `isAppliedElsewhere` is set.
+ */
+export function withRequestRecord<Response>(
+  outcome: Outcome<Response>,
+  requestId: string,
+  response: RememberedRequest['answer'],
+  isAppliedElsewhere = false,
+): Outcome<Response> {
+  if (outcome.kind === 'rejected' || requestId === '') return outcome;
+  const rejection = validateRequestId(requestId);
+  if (rejection !== undefined) return rejection;
+  const isChange = isAppliedElsewhere || outcome.records.length > 0;
+  if (!isChange || response.length > limits.maxRememberedResponseBytes) return outcome;
+  const done = record('requestDone', { requestId, answer: response, revision: revision(0) });
+  return { ...outcome, records: [...outcome.records, done] };
+}
+
+export function validateRequestId(requestId: string): Rejection | undefined {
+  if (requestId.length <= limits.maxClientIdBytes) return undefined;
+  return rejected(
+    'INVALID_REQUEST',
+    `the request ID has ${requestId.length} characters; the limit is ${limits.maxClientIdBytes}`,
+  );
 }

@@ -1,40 +1,56 @@
 /**
- * Moving replicas: grow, catch up, shrink (rule B3.16).
+ * Partition reassignment: add the new replicas, let them catch up, then remove the old ones (rule
+ * B3.16).
  *
- * `replicas` holds the old and the new ones while it runs, the wanted order first. The leader alone adds
- * to the in-sync set; when all added ones are in it, the phase turns (`adding` becomes empty) and who is
- * to go joins only while the others are too few. Each step is a record of its own.
+ * While it runs, `replicas` holds the target followed by the replicas being removed. Only the
+ * leader adds replicas to the ISR. Once all new ones are in it, `adding` is cleared and the shrink
+ * phase begins. Each step is a separate record.
  *
- * Invariants: (1) the in-sync set never falls below the minimum by a reassignment; (2) a semi-sync
- * member is dropped only after the leader has settled it (rule 6.5); (3) the leader is not dropped: it
- * hands over first.
+ * Invariants:
+ * 1. A reassignment never shrinks the ISR below min ISR.
+ * 2. A semi-sync member is removed only after the leader has settled the set (rule 6.5).
+ * 3. The leader is removed only after it has transferred leadership.
  */
 
-import { needsLeaving, stayingReplicas } from '../../../proto/metadata/eligibility.ts';
+import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
-import { findPartition } from './lookup.ts';
-import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
-import { continuedByRack } from './placement.ts';
+import {
+  type Decided,
+  decided,
+  type EventDraft,
+  findPartition,
+  type Outcome,
+  type Rejection,
+  rejected,
+} from './decision.ts';
+import { type AvoidedBrokers, chooseSuccessor, noAvoidedBrokers } from './elections/successor.ts';
+import {
+  formatPartition,
+  nextState,
+  partitionChangedRecord,
+  union,
+  withIsr,
+  without,
+} from './partition-state.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import { noneShunned, type Shunned, successorFor } from './successor.ts';
-import { roomFault } from './topic-checks.ts';
+import { chooseReplacement, defaultReplicationFactor, extendByRack } from './topics/placement.ts';
+import { validateCapacity } from './topics/validation.ts';
 
 export interface Reassignment {
   readonly topic: string;
   readonly partition: PartitionNumber;
   /** The target in preference order; empty cancels. */
   readonly replicas: readonly NodeId[];
-  /** What the request was planned from: the replicas, or the target of a running move. Empty: anything. */
+  /** If not empty, the request fails unless this equals the current replicas or running target. */
   readonly expectedReplicas?: readonly NodeId[];
 }
 
-/** What the steps go by. Any of them may ask for a new leader, whichever decision it follows on. */
-interface StepTerms {
-  readonly shunned: Shunned;
+/** Any step may have to choose a new leader, so every caller passes the brokers to avoid. */
+interface StepContext {
+  readonly avoided: AvoidedBrokers;
   readonly rules?: ClusterRules;
 }
 
@@ -42,70 +58,85 @@ interface StepTerms {
 export function decideReassignment(
   image: MetadataImage,
   request: Reassignment,
-  terms: StepTerms = { shunned: noneShunned },
+  context: StepContext = { avoided: noAvoidedBrokers },
 ): Outcome<undefined> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
   const expected = request.expectedReplicas?.join(',') ?? '';
-  const found = stayingReplicas(hosted.partition).join(',');
+  const found = targetReplicas(hosted.partition).join(',');
   if (expected !== '' && expected !== found) {
-    const message = `${subjectOf(hosted)} was placed anew: on ${found}; expected ${expected}`;
-    return refused('INVALID_REASSIGNMENT', message);
+    const message = `the assignment of ${formatPartition(hosted)} has changed: it is now ${found}, but the request expected ${expected}`;
+    return rejected('INVALID_REASSIGNMENT', message);
   }
-  if (request.replicas.length === 0) return cancel(image, hosted, terms);
-  const fault = targetFault(image, hosted, request.replicas);
-  return fault ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, terms));
+  if (request.replicas.length === 0) return decideCancellation(image, hosted, context);
+  const rejection = validateTarget(image, hosted, request.replicas);
+  return (
+    rejection ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, context))
+  );
 }
 
 /**
- * The records that begin a reassignment to a target that was found possible. It may take the place of one
- * that only drops replicas: who has left the in-sync set with that one has to catch up like a new one.
+ * Starts a reassignment to a validated target. It may replace one that is in its shrink phase.
+ * Replicas that have already left the ISR must then catch up like new ones.
  */
 export function beginReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
-  terms: StepTerms,
+  context: StepContext,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
-  const adding = without(target, standing(partition));
-  const removing = without(partition.replicas, [...target, ...leftOver(partition, target, adding)]);
+  const adding = without(target, establishedReplicas(partition));
+  const removing = without(partition.replicas, [
+    ...target,
+    ...droppableReplicas(partition, target, adding),
+  ]);
   const replicas = [...target, ...removing];
   const { formerReplicas } = partition;
-  const state = stepped(topic, partition, {
+  const state = nextState(topic, partition, {
     replicas,
     adding,
     removing,
-    formerReplicas: formerReplicas.length > 0 ? formerReplicas : stayingReplicas(partition),
+    formerReplicas: formerReplicas.length > 0 ? formerReplicas : targetReplicas(partition),
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
-  const event = eventOf(hosted, state, 'reassignment-started', 'asked for');
-  const steps = reassignmentSteps(image, { topic, partition: state }, terms);
+  const event = reassignmentEvent(
+    hosted,
+    state,
+    'reassignment-started',
+    'requested by an operator',
+  );
+  const steps = advanceReassignment(image, { topic, partition: state }, context);
   return [
-    [changed(topic.topicId, state), ...steps.records],
+    [partitionChangedRecord(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
   ];
 }
 
 /**
- * What a running reassignment can do as things stand. Called after each step of such a partition; does
- * nothing for others. Of the new leaders the `shunned` come last.
+ * Takes every step that a running reassignment can take now. Call it after changing a partition. It
+ * does nothing if there is no reassignment.
  */
-export function reassignmentSteps(
+export function advanceReassignment(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   { topic, partition }: HostedPartition,
-  terms: StepTerms,
+  context: StepContext,
 ): { readonly records: MetadataRecord[]; readonly events: EventDraft[] } {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   let state = partition;
   for (;;) {
-    const next = nextStep(image, { topic, partition: state }, terms);
+    const next = nextStep(image, { topic, partition: state }, context);
     if (next === undefined) return { records, events };
     events.push(
-      eventOf({ topic, partition: state }, next, 'reassignment-advanced', phaseOf(state, next)),
+      reassignmentEvent(
+        { topic, partition: state },
+        next,
+        'reassignment-advanced',
+        describeStep(state, next),
+      ),
     );
-    records.push(changed(topic.topicId, next));
+    records.push(partitionChangedRecord(topic.topicId, next));
     state = next;
   }
 }
@@ -113,30 +144,30 @@ export function reassignmentSteps(
 function nextStep(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   hosted: HostedPartition,
-  { shunned, rules = everyClusterRule }: StepTerms,
+  { avoided, rules = everyClusterRule }: StepContext,
 ): PartitionState | undefined {
   const { topic, partition: state } = hosted;
   const { adding, removing, isr, leader, successor } = state;
   if (leader === undefined) return undefined;
   if (adding.length > 0) {
     return adding.every((node) => isr.includes(node)) || !rules.growsFirst
-      ? stepped(topic, state, { adding: [] })
+      ? nextState(topic, state, { adding: [] })
       : undefined;
   }
   if (removing.length === 0) return undefined;
   if (rules.handsOverFirst && removing.includes(leader)) {
-    const wanted = successorFor(image, state, shunned);
-    const isAsked = successor !== undefined && !removing.includes(successor);
-    return isAsked || wanted === undefined
+    const wanted = chooseSuccessor(image, state, avoided);
+    const isTransferring = successor !== undefined && !removing.includes(successor);
+    return isTransferring || wanted === undefined
       ? undefined
-      : stepped(topic, state, { successor: wanted });
+      : nextState(topic, state, { successor: wanted });
   }
-  if (rules.keepsMinimum && needsLeaving(topic, state)) return undefined;
+  if (rules.keepsMinimum && needsOutgoingReplicas(topic, state)) return undefined;
   const kept = without(isr, removing);
-  if (kept.length < isr.length) return stepped(topic, state, withIsr(state, kept));
+  if (kept.length < isr.length) return nextState(topic, state, withIsr(state, kept));
   const areSettled = !removing.some((node) => state.semiSyncMembers.includes(node));
   if (rules.awaitsSettling && !areSettled) return undefined;
-  return stepped(topic, state, {
+  return nextState(topic, state, {
     replicas: without(state.replicas, removing),
     elr: without(state.elr, removing),
     lastKnownElr: without(state.lastKnownElr, removing),
@@ -145,117 +176,134 @@ function nextStep(
   });
 }
 
-function cancel(
+function decideCancellation(
   image: MetadataImage,
   hosted: HostedPartition,
-  terms: StepTerms,
+  context: StepContext,
 ): Outcome<undefined> {
   const { adding, removing } = hosted.partition;
   if (adding.length === 0) {
     const reason =
       removing.length === 0
-        ? 'none is running'
-        : 'it only drops replicas now, and another one may take its place';
-    return refused('INVALID_REASSIGNMENT', `${subjectOf(hosted)}: nothing to cancel, ${reason}`);
+        ? 'no reassignment is running'
+        : 'the reassignment is already removing replicas; start a new reassignment to replace it';
+    return rejected(
+      'INVALID_REASSIGNMENT',
+      `${formatPartition(hosted)}: cannot cancel because ${reason}`,
+    );
   }
-  return decided(undefined, ...takeBackReassignment(image, hosted, 'asked for', terms));
+  return decided(
+    undefined,
+    ...revertReassignment(image, hosted, 'requested by an operator', context),
+  );
 }
 
 /**
- * The records that cancel a reassignment while it grows. They turn the roles around: who was to come
- * goes again, by the same careful steps.
+ * Cancels a reassignment that is still adding replicas, by reversing it. The new replicas are then
+ * removed by the usual safe steps.
  */
-export function takeBackReassignment(
+export function revertReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   reason: string,
-  terms: StepTerms,
+  context: StepContext,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding, formerReplicas: former } = partition;
-  const surplus = surplusOf(image, hosted);
-  const back = [...without(partition.removing, surplus)];
-  // Each of them gets the place of who was to come for it, that of the preferred leader too.
-  const wanted = without(stayingReplicas(partition), surplus).flatMap((node) =>
-    adding.includes(node) ? back.splice(0, 1) : [node],
+  const surplus = surplusReplicas(image, hosted);
+  const restored = [...without(partition.removing, surplus)];
+  // Each restored replica takes the position of its replacement, even that of preferred leader.
+  const wanted = without(targetReplicas(partition), surplus).flatMap((node) =>
+    adding.includes(node) ? restored.splice(0, 1) : [node],
   );
-  const kept = [...wanted, ...back];
-  const state = stepped(topic, partition, {
-    // The target may have put those that stay in another order, and that is taken back as well.
+  const kept = [...wanted, ...restored];
+  const state = nextState(topic, partition, {
+    // Restore the original order if the same replicas remain.
     replicas: [...(sameMembers(kept, former) ? former : kept), ...surplus, ...adding],
     adding: [],
     removing: [...surplus, ...adding],
   });
-  const event = eventOf(hosted, state, 'reassignment-cancelled', reason);
-  const steps = reassignmentSteps(image, { topic, partition: state }, terms);
+  const event = reassignmentEvent(hosted, state, 'reassignment-cancelled', reason);
+  const steps = advanceReassignment(image, { topic, partition: state }, context);
   return [
-    [changed(topic.topicId, state), ...steps.records],
+    [partitionChangedRecord(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
   ];
 }
 
 /**
- * Who goes at a cancel beside those that were to come: a reassignment that took the place of another one has
- * the old and the new replicas of that. The old ones stay, but none of them in the place of one that has more.
+ * Lists the further replicas that a cancellation must remove. A reassignment that replaced another
+ * holds both the old and new replicas of that one. The originals are kept, except where another
+ * replica has more data.
  */
-function surplusOf(image: MetadataImage, { topic, partition }: HostedPartition): readonly NodeId[] {
+function surplusReplicas(
+  image: MetadataImage,
+  { topic, partition }: HostedPartition,
+): readonly NodeId[] {
   const { replicas, adding, formerReplicas: former, isr, elr } = partition;
-  // A move that a controller of an earlier version has touched does not say where it began.
+  // Older controller versions do not record the original replicas.
   if (former.length === 0) return [];
   const old = former.filter((node) => isr.includes(node));
-  const ranks = [continuedByRack(image, old, without(isr, adding)), elr, former, replicas];
+  const ranks = [extendByRack(image, old, without(isr, adding)), elr, former, replicas];
   const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));
-  return ranked.slice(Math.max(former.length, replicasAskedBy(topic)));
+  return ranked.slice(Math.max(former.length, minReplicaCount(topic)));
 }
 
-function replicasAskedBy({ settings }: TopicImage): number {
+function minReplicaCount({ settings }: TopicImage): number {
   const { minInsyncReplicas = 1, semiSyncReplicas } = settings;
   return Math.max(minInsyncReplicas, semiSyncReplicas === 'majority' ? 1 : semiSyncReplicas);
 }
 
-function targetFault(
+function validateTarget(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
-): Refused | undefined {
+): Rejection | undefined {
   const { topic, partition } = hosted;
-  const no = (why: string, facts = {}): Refused =>
-    refused('INVALID_REASSIGNMENT', `${subjectOf(hosted)}: ${why}`, facts);
-  // One that only drops replicas may wait for ever for a broker that died: another one takes its place.
-  if (partition.adding.length > 0) return no('a reassignment is running; cancel it or wait');
+  const reject = (problem: string, facts = {}): Rejection =>
+    rejected('INVALID_REASSIGNMENT', `${formatPartition(hosted)}: ${problem}`, facts);
+  // A shrinking reassignment can be replaced, because it may wait forever for a dead broker.
+  if (partition.adding.length > 0) return reject('a reassignment is running; cancel it or wait');
   if (new Set(target).size < target.length)
-    return no(`replicas ${target.join(',')} repeat a broker`);
-  const most = Math.floor(limits.maxReplicationFactor / 2);
-  if (target.length > most) return no(`${target.length} replicas; expected 1 to ${most}`);
+    return reject(`replica list ${target.join(',')} contains a broker twice`);
+  const max = Math.floor(limits.maxReplicationFactor / 2);
+  if (target.length > max)
+    return reject(`the target has ${target.length} replicas; expected 1 to ${max}`);
   for (const node of target) {
     const broker = image.brokers.get(node);
-    if (broker === undefined) return no(`broker ${node} is not registered`, { nodeId: node });
-    const isAdded = !standing(partition).includes(node);
-    if (isAdded && broker.intent === 'remove') return no(`broker ${node} is being removed`);
-    if (isAdded && broker.state !== 'active') return no(`broker ${node} is ${broker.state}`);
+    if (broker === undefined) return reject(`broker ${node} is not registered`, { nodeId: node });
+    const isAdded = !establishedReplicas(partition).includes(node);
+    if (isAdded && broker.intent === 'remove') return reject(`broker ${node} is being removed`);
+    if (isAdded && broker.state !== 'active') return reject(`broker ${node} is ${broker.state}`);
   }
-  const least = replicasAskedBy(topic);
-  if (target.length < least) return no(`${target.length} replicas; the topic asks for ${least}`);
+  const min = minReplicaCount(topic);
+  if (target.length < min)
+    return reject(
+      `the target has ${target.length} replicas, but min.insync.replicas or semi.sync.replicas requires ${min}`,
+    );
   const all = union(target, partition.replicas).length;
   if (all > limits.maxReplicationFactor)
-    return no(`${all} replicas at once; wait for those that go`);
-  const wanted = stayingReplicas(partition);
+    return reject(
+      `the partition would have ${all} replicas at once; wait until the current reassignment has removed some`,
+    );
+  const wanted = targetReplicas(partition);
   const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);
-  if (isSame) return no(`replicas are ${target.join(',')} already, or will be`);
-  return roomFault(image, { partitions: 0, replicas: target.length - wanted.length });
+  if (isSame)
+    return reject(`the partition is already assigned, or being reassigned, to ${target.join(',')}`);
+  return validateCapacity(image, { partitions: 0, replicas: target.length - wanted.length });
 }
 
-/** Who has not to catch up first to be one of the target: it was to stay, or is in sync. */
-function standing(state: PartitionState): readonly NodeId[] {
-  return union(stayingReplicas(state), state.isr);
+/** Lists the replicas that can be in a new target without catching up first. */
+function establishedReplicas(state: PartitionState): readonly NodeId[] {
+  return union(targetReplicas(state), state.isr);
 }
 
 /**
- * Of a reassignment that gives way: replicas that count for nothing any more. Kept, they would pile up with
- * each one that gives way, and their brokers could not be removed before the last has ended.
- * No more go than are too many: the minimum is that of those who are not added, and a cancel leaves these.
+ * Lists the replicas of a replaced reassignment that can be dropped at once, because no election
+ * depends on them. They would otherwise accumulate and block the removal of their brokers. Only the
+ * excess is dropped, since min ISR and a later cancellation depend on the number that remain.
  */
-function leftOver(
+function droppableReplicas(
   state: PartitionState,
   target: readonly NodeId[],
   adding: readonly NodeId[],
@@ -263,19 +311,19 @@ function leftOver(
   const { replicas, removing, leader, isr, elr, lastKnownElr, semiSyncMembers } = state;
   if (removing.length === 0 || leader === undefined) return [];
   const idle = without(replicas, [...target, ...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
-  const tooMany = without(replicas, adding).length - stayingReplicas(state).length;
-  // Those that were to go stand last.
+  const tooMany = without(replicas, adding).length - targetReplicas(state).length;
+  // Replicas that were already being removed are at the end of the list.
   return tooMany > 0 ? idle.slice(-tooMany) : [];
 }
 
-function phaseOf(before: PartitionState, after: PartitionState): string {
+function describeStep(before: PartitionState, after: PartitionState): string {
   if (before.adding.length > after.adding.length) return 'all added replicas are in sync';
-  const isAsked = after.successor !== undefined && after.successor !== before.successor;
-  if (isAsked) return 'the leader is to go';
-  return after.removing.length === 0 ? 'done' : 'replicas to drop leave the in-sync set';
+  const isTransferring = after.successor !== undefined && after.successor !== before.successor;
+  if (isTransferring) return 'transferring leadership off a replica that is being removed';
+  return after.removing.length === 0 ? 'done' : 'removed the old replicas from the ISR';
 }
 
-function eventOf(
+function reassignmentEvent(
   hosted: HostedPartition,
   { replicas, adding, removing, isr }: PartitionState,
   kind: EventDraft['kind'],
@@ -287,5 +335,63 @@ function eventOf(
     removing: removing.join(','),
     isr: isr.join(','),
   };
-  return { kind, subject: subjectOf(hosted), reason, evidence };
+  return { kind, subject: formatPartition(hosted), reason, evidence };
+}
+
+/**
+ * Grows internal topics towards the default replication factor as brokers join. They are created on
+ * first use, often before the whole cluster is up, and with too few replicas the loss of one node
+ * would stop every consumer group.
+ */
+export function decideInternalReplicas(
+  image: MetadataImage,
+  avoided: AvoidedBrokers,
+): Decided<undefined> {
+  const records: MetadataRecord[] = [];
+  const events: EventDraft[] = [];
+  const extra = new Map<NodeId, number>();
+  for (const topic of image.topics.values()) {
+    if (!topic.isInternal) continue;
+    for (const partition of topic.partitions.values()) {
+      const hosted = { topic, partition };
+      const isMoving = partition.adding.length + partition.removing.length > 0;
+      if (isMoving || partition.leader === undefined) continue;
+      const target = rotate(
+        withAddedReplicas(image, hosted, extra, avoided.full),
+        partition.partition,
+      );
+      if (target.length === partition.replicas.length) continue;
+      const [changes, newEvents] = beginReassignment(image, hosted, target, { avoided });
+      records.push(...changes);
+      events.push(
+        ...newEvents.map((event) => ({
+          ...event,
+          reason: 'more brokers are available to replicate this internal topic',
+        })),
+      );
+    }
+  }
+  return decided(undefined, records, events);
+}
+
+/** Spreads the preferred leaders. Otherwise the oldest brokers would coordinate every group. */
+function rotate(replicas: readonly NodeId[], by: number): readonly NodeId[] {
+  const first = by % replicas.length;
+  return [...replicas.slice(first), ...replicas.slice(0, first)];
+}
+
+function withAddedReplicas(
+  image: MetadataImage,
+  { partition }: HostedPartition,
+  extra: Map<NodeId, number>,
+  full: ReadonlySet<NodeId>,
+): readonly NodeId[] {
+  let { replicas } = partition;
+  while (replicas.length < defaultReplicationFactor) {
+    const next = chooseReplacement(image, { ...partition, replicas }, undefined, { extra, full });
+    if (next === undefined) break;
+    extra.set(next, (extra.get(next) ?? 0) + 1);
+    replicas = [...replicas, next];
+  }
+  return replicas;
 }

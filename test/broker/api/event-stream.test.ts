@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { registerEvents } from '../../../broker/api/event-stream.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
-import { Journal, type JournalQuery } from '../../../controller/state/core/journal.ts';
+import { Journal, type JournalQuery } from '../../../controller/events/core/journal.ts';
 import {
   adminService,
   type WatchEventsRequest,

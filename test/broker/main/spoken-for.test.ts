@@ -37,6 +37,6 @@ it('rejects control requests that one node sends with the ID of another broker',
     allocateProducerIds,
   ])
     await expect(link.call(number, { header }, 10_000), `method ${number}`).rejects.toThrow(
-      'node 2 speaks for broker 1',
+      'node 2 cannot send a request on behalf of broker 1',
     );
 });

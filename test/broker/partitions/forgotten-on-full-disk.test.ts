@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { revisionLeap } from '../../../proto/metadata/forgotten-history.ts';
+import { recoveryRevisionJump } from '../../../proto/metadata/quorum-recovery.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
@@ -42,7 +42,7 @@ async function forgottenWithoutRoom() {
   const onSegmentWrite = allOf(onOperation('write'), onPath(/\.log$/));
   const noRoom = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
   await appendToAll(1);
-  const survivor = revision(known.revision + revisionLeap);
+  const survivor = revision(known.revision + recoveryRevisionJump);
   const { image } = replaySnapshot(survivor, snapshotRecords(known));
   table.apply(image);
   return { world, table, node, image, noRoom, orders };

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { ProduceResult } from '../../../broker/replication/core/effects.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { revisionLeap } from '../../../proto/metadata/forgotten-history.ts';
+import { recoveryRevisionJump } from '../../../proto/metadata/quorum-recovery.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
@@ -204,7 +204,7 @@ it('a log that a recovered quorum has forgotten is set aside, and not deleted', 
   const key = { topicId: theTopic, partition: partitionNumber(0) };
   world.directory.get(key)?.append([batch({ baseOffset: 0 })]);
   await world.settle();
-  const survivor = revision(known.revision + revisionLeap);
+  const survivor = revision(known.revision + recoveryRevisionJump);
   table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
   await world.run(table.settled());
   await world.settle();
@@ -224,7 +224,7 @@ it('so is that of a partition which it has forgotten of a topic that it knows', 
   await world.run(table.start(grown));
   world.directory.get(key)?.append([batch({ baseOffset: 0, epoch: 1 })]);
   await world.settle();
-  const survivor = revision(known.revision + revisionLeap);
+  const survivor = revision(known.revision + recoveryRevisionJump);
   table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
   await world.run(table.settled());
   await world.settle();

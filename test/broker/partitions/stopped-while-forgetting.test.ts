@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { revisionLeap } from '../../../proto/metadata/forgotten-history.ts';
+import { recoveryRevisionJump } from '../../../proto/metadata/quorum-recovery.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
@@ -17,7 +17,7 @@ it.each([0, 500])(
     const partitions = [0, 1, 2, 3].map((at) => state([1, 2], { partition: partitionNumber(at) }));
     await world.run(table.start(after(known, topicWith(...partitions))));
     world.stores.flushMs = 1_000;
-    const survivor = revision(known.revision + revisionLeap);
+    const survivor = revision(known.revision + recoveryRevisionJump);
     table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
     await world.settle(afterMs);
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createAdminHandlers } from '../../../controller/api/admin-handlers.ts';
 import { AdminRequests } from '../../../controller/api/admin-requests.ts';
-import { createRounds } from '../../../controller/state/core/rounds.ts';
+import { createElectionTracker } from '../../../controller/state/core/elections/election-tracker.ts';
 import { DecisionQueue } from '../../../controller/state/decision-queue.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -12,7 +12,11 @@ import { loneController } from '../lone-controller.ts';
 /** Returns a function that forwards a DrainBroker request for broker 1. */
 function setUp() {
   const { machine, log } = loneController();
-  const options = { rounds: createRounds(0), random: new SeededRandom(1), voterLevels: () => [] };
+  const options = {
+    elections: createElectionTracker(0),
+    random: new SeededRandom(1),
+    voterLevels: () => [],
+  };
   const handlers = createAdminHandlers(options);
   const requests = new AdminRequests(new DecisionQueue(log), handlers, new Map());
   const { path, request, response } = adminService.drainBroker;

@@ -138,7 +138,7 @@ async function remove(
   removed: Pick<LinkedMember, 'voter'> | undefined,
   requestId = '',
 ): Promise<void> {
-  invariant(removed !== undefined, 'somebody leads');
+  invariant(removed !== undefined, 'the quorum has a leader');
   const { path, request } = adminService.changeVoter;
   const { nodeId } = removed.voter;
   const message = { requestId, nodeId, remove: true, address: '' };
@@ -148,7 +148,7 @@ async function remove(
 /** Forwards a request to the active controller, as a broker would. */
 function forward(path: string, request: Buffer): Promise<Buffer> {
   const active = members.find(({ member }) => member === leader());
-  invariant(active !== undefined, 'somebody leads');
+  invariant(active !== undefined, 'the quorum has a leader');
   return createVoterChanges(active).calls.get(path)?.(request) ?? Promise.reject();
 }
 

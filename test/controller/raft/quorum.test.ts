@@ -169,14 +169,17 @@ describe('Quorum when voters change address', () => {
 
   /** Restarts members at new addresses, which are optionally listed in their settings. */
   async function move(moving: readonly number[], areConfigured: boolean): Promise<void> {
-    const named = moving.map((number) => ({
+    const addresses = moving.map((number) => ({
       nodeId: nodeId(number),
       host: `host-${number + 10}`,
       port: 9093,
     }));
     for (const number of moving) await stopMember(world, at(nodes, number), at(members, number));
     for (const number of moving) {
-      const options = { identity: testIdentity(number), named: areConfigured ? named : [] };
+      const options = {
+        identity: testIdentity(number),
+        configuredPeers: areConfigured ? addresses : [],
+      };
       const node = await world.node(number + 10, options);
       const { storage } = at(members, number);
       nodes[number - 1] = node;

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { ClusterMonitor } from '../../../controller/state/cluster-monitor.ts';
-import { linkBroke, presenceOf } from '../../../controller/state/core/sessions.ts';
+import {
+  brokerPresence,
+  recordDisconnect,
+} from '../../../controller/state/core/brokers/sessions.ts';
 import { DecisionQueue, notActiveError } from '../../../controller/state/decision-queue.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -82,7 +85,7 @@ describe('ClusterMonitor', () => {
     monitor.recordContact(starting.nodeId, starting.brokerEpoch);
     monitor.onLinkDown(starting);
     await time.advance(400);
-    expect(presenceOf(monitor.upkeep.sessions, starting)).toBe('gone');
+    expect(brokerPresence(monitor.maintenance.sessions, starting)).toBe('gone');
   });
 
   it('keeps a session alive after a heartbeat with a bogus higher epoch', async () => {
@@ -98,7 +101,7 @@ describe('ClusterMonitor', () => {
   it('keeps no session for an unregistered node', () => {
     const { monitor } = startMonitor(2_000);
     monitor.recordContact(nodeId(2), brokerEpoch(1));
-    expect(monitor.upkeep.sessions.contacts.has(nodeId(2))).toBe(false);
+    expect(monitor.maintenance.sessions.contacts.has(nodeId(2))).toBe(false);
   });
 
   it('on becoming active, immediately fences a broker that died during the failover', async () => {
@@ -152,7 +155,7 @@ describe('ClusterMonitor', () => {
     let rejections = 0;
     // Reject proposals, as during a leadership transfer. Fencing broker 3 precedes the election.
     log.propose = (data) => (++rejections < 100 ? Promise.reject(notActiveError()) : commit(data));
-    linkBroke(monitor.upkeep.sessions, nodeId(3), true);
+    recordDisconnect(monitor.maintenance.sessions, nodeId(3), true);
     await time.advance(100);
     expect(rejections).toBeLessThan(5);
     log.propose = commit;

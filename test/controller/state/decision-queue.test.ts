@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { createFences } from '../../../controller/state/core/brokers/fencing.ts';
+import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';
 import { decided } from '../../../controller/state/core/decision.ts';
-import { createFences } from '../../../controller/state/core/fencing.ts';
-import { decideHeartbeat } from '../../../controller/state/core/heartbeat.ts';
 import { DecisionQueue } from '../../../controller/state/decision-queue.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -20,8 +20,8 @@ function heartbeatOf(epoch: number) {
   return (image: MetadataImage) =>
     decideHeartbeat(image, request, {
       fences: createFences(1),
-      rounds: { open: new Map() },
-      moves: { inFlight: new Map() },
+      elections: { open: new Map() },
+      transfers: { inFlight: new Map() },
       renewsStamp: false,
     });
 }

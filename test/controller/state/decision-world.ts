@@ -1,30 +1,36 @@
 import {
   decideAlterPartitions,
-  type ProposalAnswer,
+  type PartitionProposal,
+  type ProposalResult,
 } from '../../../controller/state/core/alter-partitions.ts';
-import type { Decided, Outcome, Refused } from '../../../controller/state/core/decision.ts';
-import { decideElections } from '../../../controller/state/core/elections.ts';
 import {
   decideHeartbeat,
   type Heartbeat,
-  type HeartbeatAnswer,
-} from '../../../controller/state/core/heartbeat.ts';
-import type { PartitionProposal } from '../../../controller/state/core/isr-change.ts';
+  type HeartbeatResult,
+} from '../../../controller/state/core/brokers/heartbeat.ts';
 import {
   decideRegistration,
   type Registration,
-} from '../../../controller/state/core/registration.ts';
-import { takeAnswers } from '../../../controller/state/core/rounds.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
-import { type CreateTopic, decideCreateTopic } from '../../../controller/state/core/topics.ts';
+} from '../../../controller/state/core/brokers/registration.ts';
+import type { Decided, Outcome, Rejection } from '../../../controller/state/core/decision.ts';
 import {
-  createUpkeep,
-  decideUpkeep,
-  defaultUpkeep,
-  followImage,
-  isUpkeepDue,
-  type UpkeepOptions,
-} from '../../../controller/state/core/upkeep.ts';
+  decideElections,
+  recordReports,
+} from '../../../controller/state/core/elections/election-tracker.ts';
+import { decideElectLeader } from '../../../controller/state/core/elections/operator-election.ts';
+import {
+  createMaintenanceState,
+  decideMaintenance,
+  defaultMaintenanceOptions,
+  isMaintenanceDue,
+  type MaintenanceOptions,
+  trackImage,
+} from '../../../controller/state/core/maintenance.ts';
+import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
+import {
+  type CreateTopic,
+  decideCreateTopic,
+} from '../../../controller/state/core/topics/topics.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import {
   emptyImage,
@@ -45,47 +51,47 @@ import { brokerEpoch, leaderEpoch, offset, revision } from '../../../proto/model
 import { clusterOf, uuid } from '../../proto/metadata/metadata-builders.ts';
 import { Violation } from '../../scenario/replication/violation.ts';
 
-type Said = { readonly verified: number; readonly end: number; readonly suspect: boolean };
+type ReportedLog = { readonly verified: number; readonly end: number; readonly suspect: boolean };
 
-/** A controller without its log: what is decided is committed at once. */
+/** The controller core without Raft. Every decision is committed immediately. */
 export class DecisionWorld {
   image: MetadataImage;
   nowMs = 0;
   /** Every rule holds, unless a test breaks one. */
   rules: ClusterRules = everyClusterRule;
-  readonly upkeep;
+  readonly maintenance;
   readonly events: Decided<unknown>['events'][number][] = [];
   #topics = 0;
 
-  constructor(brokers: number[] = [1, 2, 3], options: Partial<UpkeepOptions> = {}) {
-    this.upkeep = createUpkeep({ ...defaultUpkeep, ...options });
+  constructor(brokers: number[] = [1, 2, 3], options: Partial<MaintenanceOptions> = {}) {
+    this.maintenance = createMaintenanceState({ ...defaultMaintenanceOptions, ...options });
     this.image = clusterOf(...brokers);
-    followImage(this.upkeep, deltaBetween(emptyImage, this.image), 0);
+    trackImage(this.maintenance, deltaBetween(emptyImage, this.image), 0);
   }
 
-  /** Commits a decision; a refusal, or a bad change, fails the test. */
+  /** Commits a decision. Throws on a rejection or an invalid change. */
   commit<Response>(outcome: Outcome<Response>): Response {
-    if (outcome.kind === 'refused') throw new Error(`${outcome.code}: ${outcome.message}`);
+    if (outcome.kind === 'rejected') throw new Error(`${outcome.code}: ${outcome.message}`);
     if (outcome.records.length > 0) {
       const next = replay(this.image, revision(this.image.revision + 1), outcome.records);
-      if (next.refused !== undefined) throw new Violation(`S10 ${next.refused.reason}`);
+      if (next.rejected !== undefined) throw new Violation(`S10 ${next.rejected.reason}`);
       const delta = deltaBetween(this.image, next.image);
       this.image = next.image;
-      followImage(this.upkeep, delta, this.nowMs);
+      trackImage(this.maintenance, delta, this.nowMs);
     }
     this.events.push(...outcome.events);
     return outcome.response;
   }
 
-  /** Does all upkeep that is due; returns the number of changes. */
+  /** Runs all due maintenance and returns the number of changes. */
   settle(): number {
     for (let changes = 0; ; changes++) {
-      const isDue = isUpkeepDue(this.upkeep, this.image, this.nowMs);
-      const decision = decideUpkeep(this.upkeep, this.image, this.nowMs);
+      const isDue = isMaintenanceDue(this.maintenance, this.image, this.nowMs);
+      const decision = decideMaintenance(this.maintenance, this.image, this.nowMs);
       if (!isDue && decision.records.length + decision.events.length > 0)
-        throw new Error('something was due and nobody knew');
+        throw new Error('isMaintenanceDue returned false although work was due');
       if (decision.records.length === 0 && decision.events.length === 0) return changes;
-      if (changes > 1000) throw new Error('upkeep never ends');
+      if (changes > 1000) throw new Error('maintenance did not settle after 1000 changes');
       this.commit(decision);
     }
   }
@@ -129,7 +135,7 @@ export class DecisionWorld {
     return broker;
   }
 
-  heartbeat(id: number, change: Partial<Heartbeat> = {}, renewsStamp = false): HeartbeatAnswer {
+  heartbeat(id: number, change: Partial<Heartbeat> = {}, renewsStamp = false): HeartbeatResult {
     const { brokerEpoch, storageStamp } = this.broker(id);
     return this.commit(
       decideHeartbeat(
@@ -143,7 +149,7 @@ export class DecisionWorld {
           diskFailing: false,
           ...change,
         },
-        { ...this.upkeep, renewsStamp },
+        { ...this.maintenance, renewsStamp },
       ),
     );
   }
@@ -152,7 +158,7 @@ export class DecisionWorld {
     return decideRegistration(this.image, this.registration(id, incarnation, change), 'gone');
   }
 
-  /** A restart whose storage is as it was. */
+  /** Builds the registration of a broker that restarts with intact storage. */
   registration(id: number, incarnation: number, change: Partial<Registration> = {}): Registration {
     const before = this.image.brokers.get(nodeId(id));
     return {
@@ -175,13 +181,13 @@ export class DecisionWorld {
     };
   }
 
-  /** A restart up to the point where the broker serves again. */
+  /** Registers a new incarnation and unfences it. */
   restart(id: number, incarnation: number, change: Partial<Registration> = {}): void {
     this.commit(this.register(id, incarnation, change));
     this.heartbeat(id);
   }
 
-  /** What a leader proposes for its partition, on the epochs that are committed. */
+  /** Builds a proposal for partition 0 with the current epochs. */
   proposal(
     name: string,
     isr: number[],
@@ -207,7 +213,7 @@ export class DecisionWorld {
   }
 
   /** Sends one proposal as its leader, or as another broker. */
-  propose(proposal: PartitionProposal, as?: number): ProposalAnswer {
+  propose(proposal: PartitionProposal, as?: number): ProposalResult {
     const topic = this.image.topics.get(proposal.topicId);
     const sender = as ?? topic?.partitions.get(proposal.partition)?.leader ?? 1;
     const request = {
@@ -215,21 +221,21 @@ export class DecisionWorld {
       brokerEpoch: this.broker(sender).brokerEpoch,
       partitions: [proposal],
     };
-    const [answer] = this.commit(decideAlterPartitions(this.image, request));
-    if (answer === undefined) throw new Error('no answer');
-    return answer;
+    const [result] = this.commit(decideAlterPartitions(this.image, request));
+    if (result === undefined) throw new Error('AlterPartitions returned no result');
+    return result;
   }
 
-  /** A replica answers the open round; what is decided by it is committed. */
-  answer(name: string, id: number, verified: number, end: number): void {
-    this.answerWith(name, id, { verified, end, suspect: false });
+  /** Sends a replica's election report and commits any resulting election. */
+  report(name: string, id: number, verified: number, end: number): void {
+    this.reportWith(name, id, { verified, end, suspect: false });
   }
 
-  /** The same of a replica that may say that its storage is suspect. */
-  answerWith(name: string, id: number, { verified, end, suspect }: Said): void {
+  /** Like `report`, but the replica can declare itself suspect. */
+  reportWith(name: string, id: number, { verified, end, suspect }: ReportedLog): void {
     const state = this.partition(name);
     const from = { nodeId: nodeId(id), brokerEpoch: this.broker(id).brokerEpoch };
-    const touched = takeAnswers(this.upkeep.rounds, this.image, from, [
+    const touched = recordReports(this.maintenance.elections, this.image, from, [
       {
         topicId: this.topic(name).topicId,
         partition: state.partition,
@@ -239,24 +245,29 @@ export class DecisionWorld {
         suspect,
       },
     ]);
-    this.commit(decideElections(this.upkeep.rounds, this.image, touched, this.nowMs));
+    this.commit(decideElections(this.maintenance.elections, this.image, touched, this.nowMs));
   }
 
-  /** Lets the grace of decided rounds pass. */
+  /** Advances time by the election grace period. */
   passGrace(): void {
-    this.nowMs += this.upkeep.options.graceMs;
+    this.nowMs += this.maintenance.options.graceMs;
     this.commit(
-      decideElections(this.upkeep.rounds, this.image, this.upkeep.rounds.open.values(), this.nowMs),
+      decideElections(
+        this.maintenance.elections,
+        this.image,
+        this.maintenance.elections.open.values(),
+        this.nowMs,
+      ),
     );
   }
 
-  /** Every open round is answered by this broker alone, and its grace passes. */
+  /** Reports to every open election from this broker only, and lets the grace period pass. */
   electAll(id: number): void {
-    for (const round of this.upkeep.rounds.open.values()) {
-      round.answers.set(nodeId(id), {
+    for (const election of this.maintenance.elections.open.values()) {
+      election.reports.set(nodeId(id), {
         nodeId: nodeId(id),
         brokerEpoch: this.broker(id).brokerEpoch,
-        verifiedEpoch: round.leaderEpoch,
+        verifiedEpoch: election.leaderEpoch,
         storedEnd: offset(0),
         isSuspect: false,
       });
@@ -266,9 +277,10 @@ export class DecisionWorld {
   }
 }
 
-/** The refusal, or a failed test. */
-export function refusal(outcome: Outcome<unknown>): Refused {
-  if (outcome.kind === 'decided') throw new Error('decided, and should have been refused');
+/** Asserts that the outcome is a rejection and returns it. */
+export function rejection(outcome: Outcome<unknown>): Rejection {
+  if (outcome.kind === 'decided')
+    throw new Error('expected a rejection, but the request was accepted');
   return outcome;
 }
 
@@ -282,7 +294,7 @@ export function fourBrokers(config: [string, string][] = []): DecisionWorld {
   return world;
 }
 
-/** A topic on three brokers whose leader was just fenced: its round is open. */
+/** A topic on three brokers whose leader was just fenced, so an election is open. */
 export function leaderless(config: [string, string][] = []): DecisionWorld {
   const world = new DecisionWorld();
   world.createTopic('orders', { assignment: [[1, 2, 3].map(nodeId)], config: new Map(config) });
@@ -290,9 +302,37 @@ export function leaderless(config: [string, string][] = []): DecisionWorld {
   return world;
 }
 
-/** Who leads after so much time, with nothing but upkeep in it. */
+/** Advances time, runs maintenance and returns the leader of `orders/0`. */
 export function leaderAfter(world: DecisionWorld, ms: number): number | undefined {
   world.nowMs += ms;
   world.settle();
   return world.partition('orders').leader;
+}
+
+/** Three brokers that all host `orders/0`, led by broker 1. */
+export function worldWithTopic(config: [string, string][] = []): DecisionWorld {
+  const world = new DecisionWorld();
+  world.createTopic('orders', {
+    assignment: [[nodeId(1), nodeId(2), nodeId(3)]],
+    config: new Map(config),
+  });
+  return world;
+}
+
+export function requestTransfer(world: DecisionWorld, successor: number): void {
+  const leader = nodeId(successor);
+  const request = { topic: 'orders', partition: partitionNumber(0), unclean: false, dryRun: false };
+  world.commit(decideElectLeader(world.image, world.maintenance.elections, { ...request, leader }));
+}
+
+/** Runs a transfer of `orders/0` up to the start of its election. */
+export function transferUntilElection(world: DecisionWorld, successor: number): void {
+  requestTransfer(world, successor);
+  world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(successor) }));
+}
+
+/** Brings a lagging controller to another's image in one step, as a snapshot would. */
+export function restoreSnapshot(behind: DecisionWorld, { image }: DecisionWorld): void {
+  trackImage(behind.maintenance, deltaBetween(behind.image, image), behind.nowMs);
+  behind.image = image;
 }

@@ -1,11 +1,11 @@
+import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { Violation } from '../../scenario/replication/violation.ts';
 
-/** Invariants S9 and S10 over a history of images, written without the product's own checks. */
+/** Checks invariants S9 and S10 over a series of images, independently of the product's checks. */
 export class InvariantChecker {
-  /** Who led each epoch of each partition. */
+  /** The leader of each epoch of each partition. */
   readonly #leaders = new Map<string, number>();
   #before: MetadataImage | undefined;
 
@@ -24,7 +24,7 @@ export class InvariantChecker {
   #checkSets(
     name: string,
     image: MetadataImage,
-    topic: Parameters<typeof minimumOf>[0],
+    topic: Parameters<typeof partitionMinIsr>[0],
     state: PartitionState,
   ): void {
     const { replicas, isr, elr, lastKnownElr, suspects, leader } = state;
@@ -47,15 +47,15 @@ export class InvariantChecker {
     must(!isr.some((node) => elr.includes(node)), `${name}: isr and elr are disjoint`);
     must(![...isr, ...elr].some((node) => suspects.includes(node)), `${name}: no suspect member`);
     must(
-      isr.length < minimumOf(topic, state) || elr.length === 0,
+      isr.length < partitionMinIsr(topic, state) || elr.length === 0,
       `${name}: elr only below minimum`,
     );
     must(leader === undefined || isr.includes(leader), `${name}: the leader is in sync`);
     for (const node of isr) {
       must(image.brokers.get(node)?.state !== 'fenced', `${name}: ${node} is in sync and fenced`);
     }
-    const hasHope = isr.length + elr.length + lastKnownElr.length > 0;
-    must(hasHope, `${name}: somebody is waited for`);
+    const hasCandidate = isr.length + elr.length + lastKnownElr.length > 0;
+    must(hasCandidate, `${name}: the ISR, ELR or last known ELR is not empty`);
     const counts = state.semiSyncMembers.length > 0;
     must(counts === state.semiSyncReplicas > 0, `${name}: k with members`);
   }
@@ -74,7 +74,7 @@ export class InvariantChecker {
     must(leaderEpoch >= before.leaderEpoch, `${name}: the leader epoch never falls`);
     must(
       leader === before.leader || leaderEpoch > before.leaderEpoch || before.leader === undefined,
-      `${name}: only a round changes the leader`,
+      `${name}: only an election changes the leader`,
     );
   }
 
@@ -82,7 +82,7 @@ export class InvariantChecker {
     const replicas = new Map<number, number>();
     const leaders = new Map<number, number>();
     const preferred = new Map<number | undefined, number>();
-    const deputies = new Map<string, number>();
+    const secondReplicas = new Map<string, number>();
     let count = 0;
     let leaderless = 0;
     for (const topic of image.topics.values()) {
@@ -93,7 +93,8 @@ export class InvariantChecker {
         for (const node of state.replicas) replicas.set(node, (replicas.get(node) ?? 0) + 1);
         preferred.set(state.replicas[0], (preferred.get(state.replicas[0]) ?? 0) + 1);
         const pair = state.replicas.slice(0, 2).join();
-        if (state.replicas.length > 1) deputies.set(pair, (deputies.get(pair) ?? 0) + 1);
+        if (state.replicas.length > 1)
+          secondReplicas.set(pair, (secondReplicas.get(pair) ?? 0) + 1);
       }
     }
     must(image.partitionCount === count, 'partitions are counted');
@@ -103,12 +104,15 @@ export class InvariantChecker {
       must(hosting.replicas === replicas.get(node), `replicas of ${node} are counted`);
       must(hosting.leaders === (leaders.get(node) ?? 0), `leaderships of ${node} are counted`);
       must(hosting.preferred === (preferred.get(node) ?? 0), `preferences for ${node} are counted`);
-      for (const [deputy, times] of hosting.deputies.entries()) {
-        must(times === deputies.get(`${node},${deputy}`), `deputies of ${node} are counted`);
-        deputies.delete(`${node},${deputy}`);
+      for (const [second, times] of hosting.secondReplicas.entries()) {
+        must(
+          times === secondReplicas.get(`${node},${second}`),
+          `second replicas behind ${node} are counted`,
+        );
+        secondReplicas.delete(`${node},${second}`);
       }
     }
-    must(deputies.size === 0, 'every deputy is indexed');
+    must(secondReplicas.size === 0, 'every second replica is indexed');
     for (const broker of image.brokers.values()) {
       const before = this.#before?.brokers.get(broker.nodeId);
       must((before?.brokerEpoch ?? 0) <= broker.brokerEpoch, 'a broker epoch never falls');
@@ -116,6 +120,6 @@ export class InvariantChecker {
   }
 }
 
-function must(condition: boolean, sentence: string): void {
-  if (!condition) throw new Violation(`S9, S10 must hold: ${sentence}`);
+function must(condition: boolean, description: string): void {
+  if (!condition) throw new Violation(`S9, S10 must hold: ${description}`);
 }

@@ -1,20 +1,22 @@
 import fc from 'fast-check';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
+import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';
+import { decideIntent } from '../../../controller/state/core/brokers/intents.ts';
+import { decideRegistration } from '../../../controller/state/core/brokers/registration.ts';
+import { advanceSessionClock } from '../../../controller/state/core/brokers/sessions.ts';
 import type { Outcome } from '../../../controller/state/core/decision.ts';
-import { decideElections } from '../../../controller/state/core/elections.ts';
-import { decideHeartbeat } from '../../../controller/state/core/heartbeat.ts';
-import { decideIntent } from '../../../controller/state/core/intents.ts';
-import { decideElectLeader } from '../../../controller/state/core/operator-election.ts';
+import {
+  decideElections,
+  recordReports,
+} from '../../../controller/state/core/elections/election-tracker.ts';
+import { decideElectLeader } from '../../../controller/state/core/elections/operator-election.ts';
 import { decideReassignment } from '../../../controller/state/core/reassignment.ts';
-import { decideRegistration } from '../../../controller/state/core/registration.ts';
-import { takeAnswers } from '../../../controller/state/core/rounds.ts';
-import { listen } from '../../../controller/state/core/sessions.ts';
-import { decideAlterTopic } from '../../../controller/state/core/topic-config.ts';
 import {
   decideAddPartitions,
+  decideAlterTopic,
   decideCreateTopic,
   decideDeleteTopic,
-} from '../../../controller/state/core/topics.ts';
+} from '../../../controller/state/core/topics/topics.ts';
 import { nodeId, partitionNumber, storageId, topicId } from '../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -26,7 +28,7 @@ import {
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import type { DecisionWorld } from './decision-world.ts';
 
-/** A request as numbers, so that any of them, sensible or not, can be drawn and shrunk. */
+/** A request encoded as numbers, so that fast-check can generate and shrink it. */
 export interface Draw {
   readonly action: number;
   readonly a: number;
@@ -55,7 +57,7 @@ const settings: readonly (readonly [string, string])[] = [
   ['nonsense', '1'],
 ];
 
-/** The decision that a draw stands for, on the image as it is; undefined: time passes instead. */
+/** Decides the request that a draw encodes. Returns undefined if it advances time instead. */
 export function decideDraw(
   world: DecisionWorld,
   draw: Draw,
@@ -74,7 +76,7 @@ export function decideDraw(
       const older = b === 1 ? { lastBrokerEpoch: brokerEpoch(0) } : {};
       const crash = { kernelChanged: b === 2, cleanStop: c === 0 };
       const request = world.registration(id, step + 10, { ...storage, ...older, ...crash });
-      return decideRegistration(image, request, c % 2 === 0 ? 'heard' : 'gone', rules);
+      return decideRegistration(image, request, c % 2 === 0 ? 'confirmed' : 'gone', rules);
     }
     case 1:
     case 2:
@@ -89,7 +91,7 @@ export function decideDraw(
         storageStamp: stamp,
         ...flags,
       };
-      return decideHeartbeat(image, request, { ...world.upkeep, renewsStamp: true }, rules);
+      return decideHeartbeat(image, request, { ...world.maintenance, renewsStamp: true }, rules);
     }
     case 4: {
       const replicas = draw.nodes.map(nodeId);
@@ -121,7 +123,7 @@ export function decideDraw(
       return decideReassignment(
         image,
         { topic: name, partition: number, replicas: draw.nodes.map(nodeId) },
-        { shunned: world.upkeep.moves, rules },
+        { avoided: world.maintenance.transfers, rules },
       );
     case 8: {
       const intent = (['serve', 'drain', 'remove', 'serve'] as const)[b % 4] ?? 'serve';
@@ -135,40 +137,40 @@ export function decideDraw(
         dryRun: a === 2,
         leader: b === 0 ? undefined : id,
       };
-      return decideElectLeader(image, world.upkeep.rounds, request);
+      return decideElectLeader(image, world.maintenance.elections, request);
     }
     case 10:
       world.nowMs += 40 * a;
-      listen(world.upkeep.sessions, 40 * a * b);
+      advanceSessionClock(world.maintenance.sessions, 40 * a * b);
       return undefined;
     case 11:
     case 12:
     case 13:
     case 14:
-      return answerDraw(world, draw);
+      return reportDraw(world, draw);
     default:
       return proposalDraw(world, draw, name, number);
   }
 }
 
-/** Some broker answers every open round that it knows of. */
-function answerDraw(world: DecisionWorld, { a, b, c, nodes }: Draw): Outcome<unknown> {
+/** One broker reports to every open election. */
+function reportDraw(world: DecisionWorld, { a, b, c, nodes }: Draw): Outcome<unknown> {
   const id = nodeId((a % 6) + 1);
   const brokerEpochNow = world.image.brokers.get(id)?.brokerEpoch ?? brokerEpoch(0);
   const from = { nodeId: id, brokerEpoch: b === 7 ? brokerEpoch(1) : brokerEpochNow };
-  const answers = [...world.upkeep.rounds.open.values()].map((round) => ({
-    topicId: round.topicId,
-    partition: round.partition,
-    leaderEpoch: leaderEpoch(c === 7 ? 1 : round.leaderEpoch),
+  const reports = [...world.maintenance.elections.open.values()].map((election) => ({
+    topicId: election.topicId,
+    partition: election.partition,
+    leaderEpoch: leaderEpoch(c === 7 ? 1 : election.leaderEpoch),
     verifiedEpoch: leaderEpoch(b),
     storedEnd: offset(nodes.length + c),
     suspect: b === 6 && c === 6,
   }));
-  const touched = takeAnswers(world.upkeep.rounds, world.image, from, answers);
-  return decideElections(world.upkeep.rounds, world.image, touched, world.nowMs);
+  const touched = recordReports(world.maintenance.elections, world.image, from, reports);
+  return decideElections(world.maintenance.elections, world.image, touched, world.nowMs);
 }
 
-/** A leader, or somebody who thinks so, proposes. */
+/** A current or stale leader sends a proposal. */
 function proposalDraw(
   world: DecisionWorld,
   draw: Draw,
@@ -177,7 +179,7 @@ function proposalDraw(
 ): Outcome<unknown> {
   const { image } = world;
   const { action, a, b, c, nodes } = draw;
-  const topic = [...image.topics.values()].find((one) => one.name === name);
+  const topic = [...image.topics.values()].find((candidate) => candidate.name === name);
   const state = topic?.partitions.get(partitionNumber(number));
   const sender = a === 7 ? nodeId(2) : (state?.leader ?? nodeId(1));
   const members =

@@ -24,16 +24,19 @@ export function uuid(n: number): string {
 export const theCluster = clusterId(uuid(1));
 export const theTopic = topicId(uuid(77));
 
-/** The image after one more change; throws what replay says about a bad one. */
+/** Returns the image after one more change. Throws if the change is invalid. */
 export function after(image: MetadataImage, ...records: MetadataRecord[]): MetadataImage {
-  const { image: next, refused } = replay(image, revision(image.revision + 1), records);
-  if (refused !== undefined) throw new Error(refused.reason);
+  const { image: next, rejected } = replay(image, revision(image.revision + 1), records);
+  if (rejected !== undefined) throw new Error(rejected.reason);
   return next;
 }
 
-/** What replay says about a change, or undefined. */
-export function refusalOf(image: MetadataImage, ...records: MetadataRecord[]): string | undefined {
-  return replay(image, revision(image.revision + 1), records).refused?.reason;
+/** Returns the reason why replay rejects a change, if it does. */
+export function replayError(
+  image: MetadataImage,
+  ...records: MetadataRecord[]
+): string | undefined {
+  return replay(image, revision(image.revision + 1), records).rejected?.reason;
 }
 
 export function nodes(...ids: number[]): NodeId[] {
@@ -57,7 +60,7 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
   });
 }
 
-/** A formed cluster with these brokers, active. */
+/** A bootstrapped cluster with these brokers registered and active. */
 export function clusterOf(...ids: number[]): MetadataImage {
   let image = after(
     emptyImage,

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 
-/** The map against Map: any order of changes, with and without an owner. */
+/** A random operation. `hand-out` keeps the current version and switches to a new owner. */
 type Step =
   | { kind: 'set'; key: number; value: number }
   | { kind: 'delete'; key: number }
@@ -24,34 +24,34 @@ function key(): fc.Arbitrary<number> {
 function build(steps: readonly Step[], name: (key: number) => string | number) {
   let owner = { purpose: 'test' };
   let map = PersistentMap.empty<string | number, number>();
-  const twin = new Map<string | number, number>();
+  const model = new Map<string | number, number>();
   const handedOut: [PersistentMap<string | number, number>, Map<string | number, number>][] = [];
-  for (const one of steps) {
-    if (one.kind === 'set') {
-      map = map.set(name(one.key), one.value, owner);
-      twin.set(name(one.key), one.value);
-    } else if (one.kind === 'delete') {
-      map = map.delete(name(one.key), owner);
-      twin.delete(name(one.key));
+  for (const item of steps) {
+    if (item.kind === 'set') {
+      map = map.set(name(item.key), item.value, owner);
+      model.set(name(item.key), item.value);
+    } else if (item.kind === 'delete') {
+      map = map.delete(name(item.key), owner);
+      model.delete(name(item.key));
     } else {
-      handedOut.push([map, new Map(twin)]);
+      handedOut.push([map, new Map(model)]);
       owner = { purpose: 'the next one' };
     }
   }
-  handedOut.push([map, twin]);
+  handedOut.push([map, model]);
   return handedOut;
 }
 
 const names = [(n: number) => n, (n: number) => `topic-${n}`, (n: number) => `${n % 7}`];
 
-describe('a persistent map', () => {
-  it('holds what a Map holds, and a map that was handed out never changes', () => {
+describe('PersistentMap', () => {
+  it('matches a Map and never changes a version whose owner is retired', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), fc.constantFrom(...names), (steps, name) => {
-        for (const [map, twin] of build(steps, name)) {
-          expect(map.size).toBe(twin.size);
-          expect(new Map(map.entries())).toEqual(twin);
-          for (const [one, value] of twin) expect(map.get(one)).toBe(value);
+        for (const [map, model] of build(steps, name)) {
+          expect(map.size).toBe(model.size);
+          expect(new Map(map.entries())).toEqual(model);
+          for (const [item, value] of model) expect(map.get(item)).toBe(value);
           expect(map.get('absent')).toBeUndefined();
         }
       }),
@@ -59,13 +59,14 @@ describe('a persistent map', () => {
     );
   });
 
-  it('iterates in an order that no history changes, numbers in their own', () => {
+  it('iterates independently of insertion order, with numeric keys ascending', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
-        const [map, twin] = build(steps, (n) => n).at(-1) ?? [];
-        let anew = PersistentMap.empty<string | number, number>();
-        for (const [one, value] of [...(twin ?? [])].toReversed()) anew = anew.set(one, value);
-        expect([...(map?.entries() ?? [])]).toEqual([...anew.entries()]);
+        const [map, model] = build(steps, (n) => n).at(-1) ?? [];
+        let rebuilt = PersistentMap.empty<string | number, number>();
+        for (const [item, value] of [...(model ?? [])].toReversed())
+          rebuilt = rebuilt.set(item, value);
+        expect([...(map?.entries() ?? [])]).toEqual([...rebuilt.entries()]);
         const small = [...(map?.keys() ?? [])].map(Number).filter((n) => n < 2 ** 32);
         expect(small).toEqual(small.toSorted((a, b) => a - b));
       }),
@@ -73,7 +74,7 @@ describe('a persistent map', () => {
     );
   });
 
-  it('says exactly what differs between any two of its versions', () => {
+  it('changesSince lists exactly the differences between any two versions', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), fc.constantFrom(...names), (steps, name) => {
         const versions = build(steps, name);
@@ -97,16 +98,16 @@ describe('a persistent map', () => {
     );
   });
 
-  it('shares all but a path with its successor', () => {
+  it('changesSince finds a single update among 100,000 entries', () => {
     let map = PersistentMap.empty<number, object>();
     const owner = { purpose: 'fill' };
     for (let n = 0; n < 100_000; n++) map = map.set(n, { n }, owner);
     const next = map.set(50_000, {});
-    let looked = 0;
+    let changes = 0;
     for (const change of next.changesSince(map)) {
-      looked++;
+      changes++;
       expect(change.key).toBe(50_000);
     }
-    expect(looked).toBe(1);
+    expect(changes).toBe(1);
   });
 });

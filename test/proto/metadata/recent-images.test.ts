@@ -7,16 +7,16 @@ function image(at: number): MetadataImage {
   return { ...emptyImage, revision: revision(at) };
 }
 
-describe('recent images', () => {
-  it('are found by the revision of exactly that image', () => {
+describe('RecentImages', () => {
+  it('finds an image only by its exact revision', () => {
     const recent = new RecentImages();
     const images = [3, 4, 9].map(image);
-    for (const one of images) recent.add(one, 100);
+    for (const entry of images) recent.add(entry, 100);
     expect([3, 4, 9].map((at) => recent.at(revision(at)))).toEqual(images);
     expect([0, 2, 5, 10].map((at) => recent.at(revision(at)))).toEqual(Array(4).fill(undefined));
   });
 
-  it('keep within their bytes, the latest always, and the rest goes oldest first', () => {
+  it('evicts the oldest images at its byte limit but always keeps the latest', () => {
     const recent = new RecentImages(1_000_000);
     for (let at = 1; at <= 1_000; at++) recent.add(image(at), 900);
     const kept = Array.from({ length: 1_000 }, (_, i) => i + 1).filter(
@@ -31,7 +31,7 @@ describe('recent images', () => {
     expect(recent.at(revision(1_001))).toBeDefined();
   });
 
-  it('forget what a snapshot took the place of', () => {
+  it('drops earlier images when restarted from a snapshot', () => {
     const recent = new RecentImages();
     for (const at of [3, 4]) recent.add(image(at), 100);
     recent.restart(image(20));

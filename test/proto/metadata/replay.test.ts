@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import { emptyImage, partitionsOn, topicNamed } from '../../../proto/metadata/image.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
-import { replay, replaySnapshot, whyUnreadable } from '../../../proto/metadata/replay.ts';
+import { incompatibilityReason, replay, replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { nodeId, partitionNumber, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -12,8 +12,8 @@ import {
   after,
   clusterOf,
   nodes,
-  refusalOf,
   registered,
+  replayError,
   state,
   theTopic,
   topicWith,
@@ -38,8 +38,8 @@ const opened = (change: object) =>
     }),
   });
 
-describe('replay', () => {
-  it('gives a broker the revision of its registration as epoch', () => {
+describe('metadata replay', () => {
+  it('uses the revision of a registration as the broker epoch', () => {
     const image = after(three, registered(4));
     expect(image.brokers.get(nodeId(4))).toMatchObject({
       brokerEpoch: image.revision,
@@ -47,58 +47,58 @@ describe('replay', () => {
     });
   });
 
-  it('changes nothing but the revision for a change with one bad record, and says which', () => {
+  it('skips a whole change with an invalid record and reports that record', () => {
     const at = revision(three.revision + 1);
-    const { image, refused } = replay(three, at, [registered(4), changed({ isr: nodes(1, 9) })]);
-    expect(refused).toMatchObject({ index: 1, kind: 'partitionChanged', isUnreadable: false });
+    const { image, rejected } = replay(three, at, [registered(4), changed({ isr: nodes(1, 9) })]);
+    expect(rejected).toMatchObject({ index: 1, kind: 'partitionChanged', isUnreadable: false });
     expect(image).toEqual({ ...three, revision: at });
     expect(three.brokers.has(nodeId(4))).toBe(false);
   });
 
-  it('tells a record of a later version from a bad one', () => {
+  it('reports a record from a newer version as unreadable', () => {
     const at = revision(three.revision + 1);
     const later = { ...registered(4), version: 2 };
-    expect(replay(three, at, [later]).refused).toMatchObject({ isUnreadable: true });
-    expect(replay(three, at, [{ version: 1, body: undefined }]).refused).toMatchObject({
+    expect(replay(three, at, [later]).rejected).toMatchObject({ isUnreadable: true });
+    expect(replay(three, at, [{ version: 1, body: undefined }]).rejected).toMatchObject({
       isUnreadable: true,
     });
   });
 
-  it('names the feature level of a snapshot that has a kind of record that is not known', () => {
+  it('reports the feature level of a snapshot with an unknown record type', () => {
     const later = [
       ...snapshotRecords({ ...three, featureLevel: 7 }),
       { version: 1, body: undefined },
     ];
-    expect(whyUnreadable(replaySnapshot(three.revision, later))).toContain(
-      'one of a kind that only a later version knows, at feature level 7',
+    expect(incompatibilityReason(replaySnapshot(three.revision, later))).toContain(
+      'unknown record type from a newer version, at feature level 7',
     );
   });
 
   it.each<[string, object]>([
     ['does not follow', { partitionEpoch: partitionEpoch(3) }],
     ['does not follow', { partitionEpoch: partitionEpoch(1) }],
-    ['only a round raises', { leaderEpoch: leaderEpoch(2) }],
-    ['only a round changes the leader', { leader: nodeId(2) }],
-    ['not in isr', { isr: nodes(2, 3) }],
+    ['without starting an election', { leaderEpoch: leaderEpoch(2) }],
+    ['the leader changed without an election', { leader: nodeId(2) }],
+    ['not in the ISR', { isr: nodes(2, 3) }],
     ['not a replica', { isr: nodes(1, 4) }],
     ['twice', { isr: nodes(1, 1) }],
     ['share', { isr: nodes(1), elr: nodes(1) }],
-    ['has the minimum', { isr: nodes(1, 2), elr: nodes(3) }],
+    ['meets min ISR', { isr: nodes(1, 2), elr: nodes(3) }],
     ['suspect', { suspects: nodes(2) }],
     ['semi-sync members', { semiSyncMembers: nodes(1, 2) }],
     ['semi-sync members', { semiSyncReplicas: 2 }],
     ['both added and removed', { adding: nodes(3), removing: nodes(3), isr: nodes(1, 2) }],
     ['all replicas are removed', { removing: nodes(1, 2, 3) }],
-    ['succeeds itself', { successor: nodeId(1) }],
+    ['already the leader', { successor: nodeId(1) }],
     ['purpose', { roundPurpose: 'planned' }],
-    ['only an election may be unclean', { uncleanEpoch: leaderEpoch(1) }],
+    ['only an election may set the unclean epoch', { uncleanEpoch: leaderEpoch(1) }],
     ['not a registered broker', { replicas: nodes(1, 2, 9), isr: nodes(1, 2) }],
     ['0 replicas', { replicas: [], isr: [] }],
-  ])('refuses a change of a partition: %s', (reason, change) => {
-    expect(refusalOf(three, changed(change))).toContain(reason);
+  ])('rejects an invalid partition change with a message containing "%s"', (reason, change) => {
+    expect(replayError(three, changed(change))).toContain(reason);
   });
 
-  it('takes a round one epoch up without a leader, then one election in that epoch', () => {
+  it('accepts exactly one election result after an election starts', () => {
     const open = after(three, opened({ isr: nodes(2, 3) }));
     expect(open.leaderlessCount).toBe(1);
     const elected = record('partitionElected', {
@@ -112,49 +112,53 @@ describe('replay', () => {
     });
     const done = after(open, elected);
     expect(done.leaderlessCount).toBe(0);
-    expect(refusalOf(done, elected)).toBeDefined();
-    expect(refusalOf(three, elected)).toBeDefined();
+    expect(replayError(done, elected)).toBeDefined();
+    expect(replayError(three, elected)).toBeDefined();
   });
 
-  it('refuses a round that skips an epoch or keeps a leader', () => {
-    expect(refusalOf(three, opened({ leaderEpoch: leaderEpoch(3) }))).toContain('does not follow');
-    expect(refusalOf(three, opened({ leader: nodeId(1) }))).toContain('without a leader');
+  it('rejects an election start that skips an epoch or keeps the leader', () => {
+    expect(replayError(three, opened({ leaderEpoch: leaderEpoch(3) }))).toContain(
+      'does not follow',
+    );
+    expect(replayError(three, opened({ leader: nodeId(1) }))).toContain('without a leader');
   });
 
-  it('keeps a fenced broker out of every in-sync set', () => {
+  it('rejects an ISR that contains a fenced broker', () => {
     const epoch = three.brokers.get(nodeId(2))?.brokerEpoch ?? brokerEpoch(0);
     const fenced = after(three, record('brokerFenced', { nodeId: nodeId(2), brokerEpoch: epoch }));
-    expect(refusalOf(fenced, changed({}))).toContain('fenced');
+    expect(replayError(fenced, changed({}))).toContain('fenced');
   });
 
-  it('ignores what was decided about an earlier incarnation', () => {
+  it('rejects a record about an earlier broker incarnation', () => {
     const old = three.brokers.get(nodeId(2))?.brokerEpoch ?? brokerEpoch(0);
     const again = after(three, registered(2, 2));
     const fence = record('brokerUnfenced', { nodeId: nodeId(2), brokerEpoch: old });
-    expect(refusalOf(again, fence)).toContain('not the registered one');
+    expect(replayError(again, fence)).toContain('not the registered one');
   });
 
-  it('forgets no broker that still holds replicas', () => {
-    expect(refusalOf(three, record('brokerRemoved', { nodeId: nodeId(3) }))).toContain('replicas');
+  it('rejects the removal of a broker that still has replicas', () => {
+    expect(replayError(three, record('brokerRemoved', { nodeId: nodeId(3) }))).toContain(
+      'replicas',
+    );
   });
 
-  it('never gives a producer id out twice', () => {
+  it('rejects overlapping producer ID blocks', () => {
     const block = (first: number) =>
       record('producerIdsAllocated', { first: producerId(first), count: 1000 });
     const image = after(three, block(0));
     expect(image.nextProducerId).toBe(1000);
-    expect(refusalOf(image, block(999))).toContain('the next one is 1000');
+    expect(replayError(image, block(999))).toContain('the next free ID is 1000');
     expect(after(image, block(1000)).nextProducerId).toBe(2000);
   });
 
-  it('remembers an answer without the bytes that it came in', () => {
+  it('copies a stored response so that it does not retain its source buffer', () => {
     const answer = Buffer.alloc(8_192, 7).subarray(0, 2);
     const done = record('requestDone', { requestId: 'r', answer, revision: revision(0) });
     const kept = after(three, done).requests.byId.get('r')?.answer;
     expect([kept, kept?.buffer.byteLength]).toEqual([answer, 2]);
   });
 
-  it('applies a request once, and forgets the oldest beyond the bound', () => {
+  it('rejects a repeated request ID and evicts the oldest IDs at the limit', () => {
     const done = (n: number) =>
       record('requestDone', {
         requestId: `r${n}`,
@@ -163,7 +167,7 @@ describe('replay', () => {
       });
     const image = after(three, done(1));
     expect(image.requests.byId.get('r1')).toMatchObject({ revision: image.revision });
-    expect(refusalOf(image, registered(4), done(1))).toContain('done before');
+    expect(replayError(image, registered(4), done(1))).toContain('already applied');
     const many = Array.from({ length: limits.maxRememberedRequests }, (_, i) => done(i + 2));
     const full = after(image, ...many);
     expect(full.requests.byId.size).toBe(limits.maxRememberedRequests);
@@ -171,7 +175,7 @@ describe('replay', () => {
     expect(full.requests.byId.has('r2')).toBe(true);
   });
 
-  it('knows what each broker holds, also after a topic is gone', () => {
+  it('updates per-broker counts when partitions are added and topics deleted', () => {
     const two = after(
       three,
       record('partitionsAdded', {
@@ -180,14 +184,16 @@ describe('replay', () => {
       }),
     );
     expect(two.hosting.get(nodeId(2))).toMatchObject({ replicas: 2, leaders: 1 });
-    expect([...partitionsOn(two, nodeId(1))].map((one) => one.partition.partition)).toEqual([0]);
+    expect([...partitionsOn(two, nodeId(1))].map((hosted) => hosted.partition.partition)).toEqual([
+      0,
+    ]);
     const gone = after(two, record('topicDeleted', { topicId: theTopic }));
     expect([gone.hosting.size, gone.partitionCount, gone.topics.size]).toEqual([0, 0, 0]);
     expect(topicNamed(gone, 'orders')).toBeUndefined();
   });
 
-  it('refuses a topic whose name or id is taken or is none', () => {
-    expect(refusalOf(three, topicWith(state([1])))).toContain('exists');
+  it('rejects a duplicate topic or an invalid topic name', () => {
+    expect(replayError(three, topicWith(state([1])))).toContain('exists');
     for (const name of ['', '.', '..', 'a/b', 'a\0', 'x'.repeat(250), 'é']) {
       const body = {
         topicId: theTopic,
@@ -196,13 +202,10 @@ describe('replay', () => {
         config: new Map(),
         partitions: [],
       };
-      expect(refusalOf(clusterOf(1), record('topicCreated', body))).toContain('topic name');
+      expect(replayError(clusterOf(1), record('topicCreated', body))).toContain('topic name');
     }
   });
-});
-
-describe('what is applied', () => {
-  it('takes the default for a setting that is none, and says nothing of one that it does not know', () => {
+  it('uses defaults for invalid settings and ignores unknown ones', () => {
     const config = new Map([
       ['flush', 'sometimes'],
       ['min.insync.replicas', '-1'],
@@ -216,41 +219,41 @@ describe('what is applied', () => {
     expect(settings?.minInsyncReplicas).toBe(2);
   });
 
-  it('refuses a broker that nobody could reach', () => {
+  it('rejects a registration with an invalid address or rack', () => {
     const { body } = registered(9);
     if (body?.kind !== 'brokerRegistered') throw new Error('it is a registration');
     const changes = [{ port: 0 }, { peerPort: 65_536 }, { host: '' }, { rack: 'r'.repeat(65) }];
     for (const change of changes)
       expect(
-        refusalOf(three, record('brokerRegistered', { ...body.value, ...change })),
+        replayError(three, record('brokerRegistered', { ...body.value, ...change })),
       ).toBeDefined();
-    expect(refusalOf(three, registered(9))).toBeUndefined();
+    expect(replayError(three, registered(9))).toBeUndefined();
   });
 });
 
-describe('a snapshot', () => {
-  it('rebuilds the image, through bytes', () => {
+describe('metadata snapshot', () => {
+  it('rebuilds the image after encoding and decoding', () => {
     const records = decodeRecords(encodeRecords([...snapshotRecords(three)]));
-    const { image, refused } = replaySnapshot(three.revision, records);
-    expect(refused).toBeUndefined();
+    const { image, rejected } = replaySnapshot(three.revision, records);
+    expect(rejected).toBeUndefined();
     expect([...snapshotRecords(image)]).toEqual([...snapshotRecords(three)]);
     expect([...image.hosting.entries()].length).toBe(3);
     const delta = deltaBetween(emptyImage, image);
     expect(delta.brokers.length).toBe(3);
   });
 
-  it('that ends early is refused, or is the whole records before the cut', () => {
+  it('fails to decode when truncated, except at a record boundary', () => {
     const bytes = encodeRecords([...snapshotRecords(three)]);
-    let refusals = 0;
+    let failures = 0;
     for (let end = 0; end < bytes.length; end++) {
       try {
         const records = decodeRecords(bytes.subarray(0, end));
         expect(encodeRecords(records)).toEqual(bytes.slice(0, end));
       } catch (caught) {
         expect(caught).toMatchObject({ code: 'INVALID_REQUEST' });
-        refusals++;
+        failures++;
       }
     }
-    expect(refusals).toBe(bytes.length - [...snapshotRecords(three)].length);
+    expect(failures).toBe(bytes.length - [...snapshotRecords(three)].length);
   });
 });

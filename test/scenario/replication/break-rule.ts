@@ -1,7 +1,10 @@
 /** Test worlds with one rule of the product broken, by its name. */
 
 import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts';
-import { everyRoundRule, type RoundRules } from '../../../controller/state/core/election-round.ts';
+import {
+  everyRoundRule,
+  type RoundRules,
+} from '../../../controller/state/core/elections/election.ts';
 import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 
 interface BrokenRules {

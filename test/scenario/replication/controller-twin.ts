@@ -7,11 +7,11 @@ import type { AnswerPromise, IsrProposal } from '../../../broker/replication/cor
 import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
 import type { PartitionMetadata } from '../../../broker/replication/core/metadata.ts';
 import {
-  decideRound,
-  type RoundAnswer,
+  type ElectionReport,
+  type ElectionVerdict,
+  evaluateElection,
   type RoundRules,
-  type RoundVerdict,
-} from '../../../controller/state/core/election-round.ts';
+} from '../../../controller/state/core/elections/election.ts';
 import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -37,7 +37,7 @@ export interface Controller {
   semiSyncMembers: readonly NodeId[];
   suspects: readonly NodeId[];
   successor: NodeId | undefined;
-  answers: RoundAnswer[];
+  answers: ElectionReport[];
   registered: Map<NodeId, number>;
   lastBrokerEpoch: number;
   /** Everything committed, oldest first. Brokers apply it in order. */
@@ -110,7 +110,7 @@ export function answerRound(controller: Controller, from: NodeId, answer: Answer
 }
 
 /** Decides the open round, if it can be. */
-export function decide(controller: Controller): RoundVerdict | undefined {
+export function decide(controller: Controller): ElectionVerdict | undefined {
   const { options, leader, replicas, isr, elr, semiSyncMembers, suspects, production } = controller;
   if (leader !== undefined) return undefined;
   if (production !== undefined) {
@@ -120,7 +120,7 @@ export function decide(controller: Controller): RoundVerdict | undefined {
   }
   const preferred = controller.successor;
   const first = preferred === undefined ? [] : [preferred];
-  const verdict = decideRound(
+  const verdict = evaluateElection(
     {
       replicas: [...first, ...replicas.filter((node) => node !== preferred)],
       isr,
@@ -130,7 +130,7 @@ export function decide(controller: Controller): RoundVerdict | undefined {
       minInsyncReplicas: options.minInsyncReplicas,
       suspects,
       unconfirmed: [],
-      answers: controller.answers,
+      reports: controller.answers,
       reachable: [],
       decidableSinceMs: undefined,
       graceMs: 0,

@@ -7,21 +7,23 @@
 import type { AnswerPromise, IsrProposal } from '../../../broker/replication/core/effects.ts';
 import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
 import { partitionMetadata } from '../../../broker/replication/partition-metadata.ts';
+import type { PartitionProposal } from '../../../controller/state/core/alter-partitions.ts';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
+import { fence } from '../../../controller/state/core/brokers/fencing.ts';
+import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';
+import { decideRegistration } from '../../../controller/state/core/brokers/registration.ts';
 import type { Outcome } from '../../../controller/state/core/decision.ts';
-import { decideElections } from '../../../controller/state/core/elections.ts';
-import { fence } from '../../../controller/state/core/fencing.ts';
-import { decideHeartbeat } from '../../../controller/state/core/heartbeat.ts';
-import type { PartitionProposal } from '../../../controller/state/core/isr-change.ts';
-import { decideRegistration } from '../../../controller/state/core/registration.ts';
-import { takeAnswers } from '../../../controller/state/core/rounds.ts';
-import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import {
-  createUpkeep,
-  defaultUpkeep,
-  followImage,
-  type UpkeepState,
-} from '../../../controller/state/core/upkeep.ts';
+  decideElections,
+  recordReports,
+} from '../../../controller/state/core/elections/election-tracker.ts';
+import {
+  createMaintenanceState,
+  defaultMaintenanceOptions,
+  type MaintenanceState,
+  trackImage,
+} from '../../../controller/state/core/maintenance.ts';
+import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -42,7 +44,7 @@ export class ProductionController {
   image: MetadataImage;
   /** Of each version that was told. */
   readonly revisions: Revision[] = [];
-  readonly #upkeep: UpkeepState;
+  readonly #upkeep: MaintenanceState;
   readonly #rules: ClusterRules;
   readonly #checker = new InvariantChecker();
   /** Counts directories and processes: each has a name of its own. */
@@ -51,8 +53,8 @@ export class ProductionController {
   constructor(nodes: readonly NodeId[], options: ControllerOptions, rules: ClusterRules) {
     const { roundRules, minInsyncReplicas, semiSyncReplicas } = options;
     this.#rules = rules;
-    this.#upkeep = createUpkeep({
-      ...defaultUpkeep,
+    this.#upkeep = createMaintenanceState({
+      ...defaultMaintenanceOptions,
       graceMs: 0,
       ...(roundRules === undefined ? {} : { roundRules }),
     });
@@ -121,7 +123,7 @@ export class ProductionController {
       offeredTo,
     });
     const current = this.#hosted().partition.partitionEpoch;
-    if (outcome.kind === 'refused') return { kind: 'rejected', partitionEpoch: current };
+    if (outcome.kind === 'rejected') return { kind: 'rejected', partitionEpoch: current };
     const [answer] = outcome.response;
     if (answer === undefined) return { kind: 'unknown' };
     return answer.code === '' ? { ...answer, kind: 'accepted' } : { ...answer, kind: 'rejected' };
@@ -137,12 +139,12 @@ export class ProductionController {
     const partition = partitionNumber(0);
     const answer = { topicId: theTopic, partition, leaderEpoch, verifiedEpoch, storedEnd, suspect };
     const from = { nodeId, brokerEpoch: answered.brokerEpoch };
-    takeAnswers(this.#upkeep.rounds, this.image, from, [answer]);
+    recordReports(this.#upkeep.elections, this.image, from, [answer]);
   }
 
   /** Judges the open round. */
   elect(): void {
-    const { rounds } = this.#upkeep;
+    const { elections: rounds } = this.#upkeep;
     this.#commit(decideElections(rounds, this.image, rounds.open.values(), 0));
   }
 
@@ -186,13 +188,13 @@ export class ProductionController {
   }
 
   #commit(outcome: Outcome<unknown>): void {
-    if (outcome.kind === 'refused' || outcome.records.length === 0) return;
+    if (outcome.kind === 'rejected' || outcome.records.length === 0) return;
     const next = replay(this.image, revision(this.image.revision + 1), outcome.records);
-    if (next.refused !== undefined) throw new Violation(`S10 ${next.refused.reason}`);
+    if (next.rejected !== undefined) throw new Violation(`S10 ${next.rejected.reason}`);
     const delta = deltaBetween(this.image, next.image);
     this.image = next.image;
     this.#checker.check(this.image);
-    followImage(this.#upkeep, delta, 0);
+    trackImage(this.#upkeep, delta, 0);
   }
 
   #hosted(): HostedPartition {

@@ -6,7 +6,7 @@
  */
 
 import type { Rules } from '../../../broker/replication/core/rules.ts';
-import type { RoundRules } from '../../../controller/state/core/election-round.ts';
+import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
 import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import { breakRule } from './break-rule.ts';
 import { checkWorld } from './checks.ts';

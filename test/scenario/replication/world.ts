@@ -10,7 +10,7 @@ import { step } from '../../../broker/replication/core/partition.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
-import type { RoundRules } from '../../../controller/state/core/election-round.ts';
+import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
 import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';

@@ -2,7 +2,7 @@
 import type { NodeRules } from '../../../broker/main/machine.ts';
 import { everyRule as everyReplicaRule } from '../../../broker/replication/core/rules.ts';
 import { everyRule as everyQuorumRule } from '../../../controller/raft/core/rules.ts';
-import { everyRoundRule } from '../../../controller/state/core/election-round.ts';
+import { everyRoundRule } from '../../../controller/state/core/elections/election.ts';
 
 const everyNodeRule: NodeRules = {
   replica: everyReplicaRule,

@@ -31,8 +31,8 @@ export const clusterGoals: readonly string[] = [
   'reassignment-started',
   // Brokers and controllers.
   'broker-fenced',
-  'broker-stopping its session ended',
-  'broker-unfenced it is back before its fence was complete',
+  'broker-stopping no heartbeat within the session timeout',
+  'broker-unfenced the broker reconnected before fencing completed',
   'lease-lost',
   'write without a lease refused',
   'node-stopped in order',

@@ -43,7 +43,7 @@ it('a dry run of an election says who has not answered, also where nobody has', 
   cluster.node(3)?.start();
   await time.advance(2_000);
   const one = await type(clusterElectCommand, 't/0 --dry-run');
-  expect(one.out).toContain('its storage may lack what it had');
+  expect(one.out).toContain('its storage may have lost data');
   expect(one.err).toContain('node 2 has not responded');
 });
 
@@ -105,7 +105,7 @@ it('a dry run of an election promises a hand-over only where there would be one'
   expect(await dryRun(3)).toContain('would not be transferred: node 3 is fenced');
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   expect(await dryRun(4)).toContain(
-    'would not be transferred: node 4 is about to lose its replica',
+    'would not be transferred: node 4 is being removed from the partition by a reassignment',
   );
 });
 
@@ -124,7 +124,7 @@ it('the controller refuses a move that expects other replicas than there are', a
     run(admin.reassign({ topic: 't', partition: 0 }, [2, 4], { expectedReplicas }));
   await expect(from([2])).rejects.toMatchObject({
     code: 'INVALID_REASSIGNMENT',
-    message: 't/0 was placed anew: on 2,3; expected 2',
+    message: 'the assignment of t/0 has changed: it is now 2,3, but the request expected 2',
   });
   await from([2, 3]);
 });

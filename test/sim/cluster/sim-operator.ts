@@ -4,7 +4,7 @@
  * record, and what was begun has to come to its end once everything works.
  */
 import { type Client, openClient } from '../../../client/client.ts';
-import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
+import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { DeletedRecords } from '../checkers/deleted-records.ts';
@@ -130,7 +130,7 @@ export class SimOperator {
       this.#ask(what, () => admin?.reassign(target, replicas, limits));
     const state = this.#find(target)?.state;
     if (state === undefined) return undefined;
-    const staying = stayingReplicas(state);
+    const staying = targetReplicas(state);
     if (state.adding.length > 0 && this.#random.below(2) === 0) return to('cancel', []);
     switch (this.#random.below(4)) {
       case 0: {

@@ -20,12 +20,12 @@ import {
   type MembershipRules,
 } from '../../../../broker/cluster/core/rules.ts';
 import {
+  advanceSessionClock,
   createSessions,
   expiredSessions,
-  heard,
-  listen,
+  renewSession,
   type SessionsState,
-} from '../../../../controller/state/core/sessions.ts';
+} from '../../../../controller/state/core/brokers/sessions.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, revision, term } from '../../../../proto/model/offset.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
@@ -100,7 +100,7 @@ class LeaseSimulation {
       const passed = Math.min(20, left);
       this.#nowMs += passed;
       for (const node of this.#controllers) {
-        listen(node.sessions, passed);
+        advanceSessionClock(node.sessions, passed);
         if (!node.hasMajority || expiredSessions(node.sessions, image).length === 0) continue;
         this.#fence();
       }
@@ -144,7 +144,7 @@ class LeaseSimulation {
   }
 
   #receiveHeartbeat(node: Controller, sentMs: number): void {
-    heard(node.sessions, nodeId(1), ownEpoch);
+    renewSession(node.sessions, nodeId(1), ownEpoch);
     node.lastHeartbeatMs = this.#nowMs;
     const response = {
       isActive: node.thinksActive,
@@ -196,7 +196,7 @@ class LeaseSimulation {
 }
 
 function controller(id: number): Controller {
-  const sessions = createSessions({ sessionMs, hintMs: sessionMs });
+  const sessions = createSessions({ sessionMs, reconnectGraceMs: sessionMs });
   const flags = {
     term: 0,
     thinksActive: false,

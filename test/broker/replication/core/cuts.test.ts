@@ -1,7 +1,7 @@
 /** How far a follower cuts its log, and what it does until the cut is durable. */
 import { expect, test } from 'vitest';
 import type { PartitionStart } from '../../../../broker/replication/core/partition.ts';
-import { epochLeap } from '../../../../proto/metadata/forgotten-history.ts';
+import { recoveryEpochJump } from '../../../../proto/metadata/quorum-recovery.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { committed, nodes, only, replica, stored, take } from './builders.ts';
@@ -132,7 +132,7 @@ test('a suspect replica stays so in a round, whose in-sync set is from before th
 
 test.each([
   ['is none once it has become eligible', 3, false],
-  ['stays so where the sets that a lost quorum left have it', epochLeap, true],
+  ['stays so where the sets that a lost quorum left have it', recoveryEpochJump, true],
 ])('a suspect replica outside the sets %s', (_, epoch, isSuspect) => {
   const state = replica(3, { isSuspect: true });
   take(state, committed(1, { ...leadBy(2, 2), isr: nodes(2, 3) }));

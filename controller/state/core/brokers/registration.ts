@@ -1,0 +1,256 @@
+/**
+ * Broker registration: assigns a new incarnation its epoch and checks its storage.
+ *
+ * Replicas that may have lost data are marked as suspect (rules 6.6, B3.10). That is committed in
+ * the same change as the registration, so no election can run in between.
+ */
+import {
+  type BrokerImage,
+  type HostedPartition,
+  type MetadataImage,
+  partitionsOn,
+} from '../../../../proto/metadata/image.ts';
+import { record } from '../../../../proto/metadata/records.ts';
+import { formatHostPort } from '../../../../proto/model/host-port.ts';
+import type {
+  IncarnationId,
+  NodeId,
+  PartitionNumber,
+  StorageId,
+  TopicId,
+} from '../../../../proto/model/ids.ts';
+import { limits } from '../../../../proto/model/limits.ts';
+import { type BrokerEpoch, brokerEpoch } from '../../../../proto/model/offset.ts';
+import { decided, type EventDraft, type Outcome, type Rejection, rejected } from '../decision.ts';
+import { type ClusterRules, everyClusterRule } from '../rules.ts';
+import { type LogTrust, releasePartitions } from './fencing.ts';
+import type { Presence } from './sessions.ts';
+
+export interface Registration {
+  readonly nodeId: NodeId;
+  readonly incarnationId: IncarnationId;
+  readonly storageId: StorageId;
+  /** The epoch stored in the data directory, or undefined if the directory is new. */
+  readonly lastBrokerEpoch?: BrokerEpoch | undefined;
+  readonly storageStamp: number;
+  /** The data directory has a clean-shutdown marker. */
+  readonly cleanStop: boolean;
+  /** The machine rebooted since the last write, so unflushed data is gone. */
+  readonly kernelChanged: boolean;
+  readonly rack: string;
+  readonly host: string;
+  readonly port: number;
+  readonly peerHost: string;
+  readonly peerPort: number;
+  readonly featureMin: number;
+  readonly featureMax: number;
+  readonly damaged: readonly { readonly topicId: TopicId; readonly partition: PartitionNumber }[];
+}
+
+/** `'revision'` stands for the revision at which the registration commits, not yet known. */
+interface RegistrationResult {
+  readonly brokerEpoch: BrokerEpoch | 'revision';
+}
+
+/** `presence` describes the session of the currently registered incarnation. */
+export function decideRegistration(
+  image: MetadataImage,
+  request: Registration,
+  presence: Presence,
+  rules: ClusterRules = everyClusterRule,
+): Outcome<RegistrationResult> {
+  const { nodeId, incarnationId } = request;
+  const before = image.brokers.get(nodeId);
+  if (before?.incarnationId === incarnationId) return decided({ brokerEpoch: before.brokerEpoch });
+  const rejection = validateRequest(image, request) ?? rejectDuplicate(before, request, presence);
+  if (rejection !== undefined) return rejection;
+
+  const storage = before === undefined ? 'known' : assessStorage(before, request);
+  const trustOf = rules.suspectsAtOnce ? assessLogs(request, storage) : undefined;
+  const { records, counts } = releasePartitions(
+    partitionsOn(image, nodeId),
+    nodeId,
+    trustOf,
+    rules,
+  );
+  const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
+  records.push(
+    record('brokerRegistered', {
+      nodeId,
+      brokerEpoch: brokerEpoch(0),
+      incarnationId,
+      storageId,
+      ...storageBaseline(before, request, storage),
+      rack,
+      host,
+      port,
+      peerHost,
+      peerPort,
+      featureMin,
+      featureMax,
+    }),
+  );
+  const event = {
+    kind: 'broker-registered',
+    subject: `broker ${nodeId}`,
+    reason: before === undefined ? 'first registration' : restartReasons[storage],
+    evidence: { ...counts, damaged: request.damaged.length, cleanStop: String(request.cleanStop) },
+  } as const;
+  const lost = lostVoterEvent(image, request, storage);
+  return decided(
+    { brokerEpoch: 'revision' },
+    records,
+    lost === undefined ? [event] : [event, lost],
+  );
+}
+
+/**
+ * Warns when a voter's storage was replaced or rolled back, which nothing else would reveal. With a
+ * new disk it no longer votes (rule B4.9). With an older copy it votes despite forgotten votes.
+ */
+function lostVoterEvent(
+  image: MetadataImage,
+  { nodeId, storageId }: Registration,
+  storage: StorageVerdict,
+): EventDraft | undefined {
+  const voter = image.voters.find((entry) => entry.nodeId === nodeId);
+  if (voter === undefined || (voter.storageId === storageId && storage !== 'older'))
+    return undefined;
+  return {
+    kind: 'voter-storage-lost',
+    subject: `controller ${nodeId}`,
+    reason:
+      voter.storageId === storageId
+        ? 'its data directory was restored from an older copy; remove it from the voters, empty the directory and add it again'
+        : 'its data directory was replaced, so it cannot vote; remove it from the voters and add it again',
+    evidence: { votedWith: voter.storageId, storageId },
+  };
+}
+
+type StorageVerdict = 'known' | 'new' | 'older';
+
+const restartReasons: Readonly<Record<StorageVerdict, string>> = {
+  known: 'restarted with the same data directory',
+  new: 'restarted with a new data directory',
+  older: 'restarted with an older copy of its data directory',
+};
+
+/**
+ * Compares the directory with what it is known to have held. An epoch counts only once the broker
+ * was unfenced under it, and a stamp once it was reported back. A crash between receiving and
+ * storing either therefore makes no replica suspect.
+ */
+function assessStorage(before: BrokerImage, request: Registration): StorageVerdict {
+  if (request.storageId !== before.storageId) return 'new';
+  const { storedEpoch, storageStamp } = before;
+  if (storedEpoch !== undefined && (request.lastBrokerEpoch ?? 0) < storedEpoch) return 'older';
+  return request.storageStamp < storageStamp ? 'older' : 'known';
+}
+
+function assessLogs(
+  request: Registration,
+  storage: StorageVerdict,
+): (hosted: HostedPartition) => LogTrust {
+  // A list at the message limit may have been truncated, so any replica could be damaged.
+  const mayBeTruncated = request.damaged.length >= limits.maxRepeatedElements;
+  if (storage !== 'known' || mayBeTruncated) return () => 'suspect';
+  const damaged = new Set(request.damaged.map((entry) => `${entry.topicId}/${entry.partition}`));
+  const lostPageCache = request.kernelChanged && !request.cleanStop;
+  return ({ topic, partition }) => {
+    if (damaged.has(`${topic.topicId}/${partition.partition}`)) return 'suspect';
+    if (lostPageCache && topic.settings.flush === 'os') return 'suspect';
+    return request.cleanStop ? 'intact' : 'unconfirmed';
+  };
+}
+
+/**
+ * Adopts the reported stamp as the new baseline. If it is lower, the replicas are already suspect.
+ * It can also be higher after a quorum recovery.
+ */
+function storageBaseline(
+  before: BrokerImage | undefined,
+  { storageStamp }: Registration,
+  storage: StorageVerdict,
+): { readonly storedEpoch: BrokerEpoch | undefined; readonly storageStamp: number } {
+  return { storedEpoch: storage === 'known' ? before?.storedEpoch : undefined, storageStamp };
+}
+
+function validateRequest(image: MetadataImage, request: Registration): Rejection | undefined {
+  const { featureMin, featureMax, host, peerHost, rack } = request;
+  if (image.featureLevel < featureMin || image.featureLevel > featureMax) {
+    return rejected(
+      'UNSUPPORTED_VERSION',
+      `broker ${request.nodeId} supports feature levels ${featureMin} to ${featureMax}, but the cluster is at level ${image.featureLevel}`,
+      { featureMin, featureMax, featureLevel: image.featureLevel },
+    );
+  }
+  for (const port of [request.port, request.peerPort]) {
+    if (!Number.isInteger(port) || port < 1 || port > 65_535) {
+      return rejected('INVALID_REQUEST', `invalid port ${port}; expected 1 to 65535`, { port });
+    }
+  }
+  if (host === '' || host.length > 255 || peerHost === '' || peerHost.length > 255) {
+    return rejected('INVALID_REQUEST', 'a host name must have 1 to 255 characters', {});
+  }
+  return rack.length <= 64
+    ? undefined
+    : rejected(
+        'INVALID_REQUEST',
+        `the rack name has ${rack.length} characters; the limit is 64`,
+        {},
+      );
+}
+
+/**
+ * Rejects a second node that uses a live broker's ID, with either a different directory or a copy.
+ * A copy would displace the original and lead without its recent writes. It is recognized by being
+ * older or, until the next stamp, only by its different address. A restart can change the address
+ * too, so that check applies only if this controller has had contact with the old process.
+ */
+function rejectDuplicate(
+  before: BrokerImage | undefined,
+  request: Registration,
+  presence: Presence,
+): Rejection | undefined {
+  if (before === undefined || presence === 'gone' || hasEnded(before)) return undefined;
+  const storage = assessStorage(before, request);
+  const isElsewhere = before.peerHost !== request.peerHost || before.peerPort !== request.peerPort;
+  if (storage === 'known' && !(isElsewhere && presence === 'confirmed'))
+    return rejectDelayed(before, request);
+  const address = formatHostPort(before);
+  // Either directory may be the original, so the message does not say which one to empty.
+  const detail =
+    storage === 'new'
+      ? 'with another data directory'
+      : 'and one of the two data directories is a copy';
+  return rejected(
+    'DUPLICATE_BROKER',
+    `node id ${request.nodeId} belongs to a live broker at ${address}, ${detail}: ` +
+      'unless that broker has just died, stop one of the two; a new node needs a unique ID and an empty data directory',
+    { nodeId: request.nodeId, storageId: before.storageId, address },
+  );
+}
+
+/**
+ * Rejects a dead process's delayed registration, which would displace its successor. It is
+ * recognized by not having the successor's epoch. A broker that crashed before storing its epoch
+ * looks the same, and is accepted once the old session expires.
+ */
+function rejectDelayed(
+  { nodeId, brokerEpoch }: BrokerImage,
+  { lastBrokerEpoch }: Registration,
+): Rejection | undefined {
+  if ((lastBrokerEpoch ?? 0) >= brokerEpoch) return undefined;
+  return rejected(
+    'DUPLICATE_BROKER',
+    `node id ${nodeId} belongs to a process that has just registered; if that process has died, registration will succeed after its session expires`,
+    { nodeId, brokerEpoch },
+  );
+}
+
+/**
+ * Whether the incarnation was fenced after serving. One that never served may still be starting.
+ */
+export function hasEnded({ state, storedEpoch, brokerEpoch }: BrokerImage): boolean {
+  return state === 'fenced' && storedEpoch === brokerEpoch;
+}

@@ -1,0 +1,180 @@
+/**
+ * Broker sessions and failure detection (rule 6.8). A broken connection is a hint of failure, and
+ * missing heartbeats are the proof.
+ *
+ * Brokers send heartbeats to every controller, so a new active controller continues from its own
+ * last contact. All times use a session clock that does not advance while this process is stalled.
+ *
+ * A session never times out before a lease that this controller granted (rule 6.7). It can end
+ * before a lease from the previous controller, or early because its connection broke. Until the
+ * lease ends, a deposed leader may acknowledge writes at `none` and `leader`, which no failover
+ * guarantees to keep. Waiting for the lease would add a session timeout to every failover of a node
+ * that was both the active controller and a leader.
+ */
+import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
+import type { NodeId } from '../../../../proto/model/ids.ts';
+import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
+
+/** `presumed`: the session has not expired, but this controller has had no contact yet. */
+export type Presence = 'confirmed' | 'presumed' | 'gone';
+
+export interface SessionsState {
+  readonly sessionMs: number;
+  /** How long a broker has to make contact again after its connection breaks. */
+  readonly reconnectGraceMs: number;
+  /** The session clock. */
+  clockMs: number;
+  readonly contacts: Map<NodeId, Contact>;
+}
+
+interface Contact {
+  readonly brokerEpoch: BrokerEpoch;
+  lastContactMs: number;
+  /** False if the session was started by an expiry check instead of a message. */
+  hasContact: boolean;
+  /** When the connection broke, unless there has been contact since. */
+  brokenMs: number | undefined;
+  /** A reconnect was refused, so the process is gone. */
+  isRefused: boolean;
+  /** When the last storage stamp was issued. */
+  stampedMs: number;
+}
+
+/** Extends the timeout by this fraction, to allow for clock drift between machines. */
+const driftMargin = 0.05;
+const stampIntervalMs = 60_000;
+
+export function createSessions(options: {
+  readonly sessionMs: number;
+  readonly reconnectGraceMs: number;
+}): SessionsState {
+  return { ...options, clockMs: 0, contacts: new Map() };
+}
+
+/** Adds time during which this process was able to receive messages. */
+export function advanceSessionClock(sessions: SessionsState, elapsedMs: number): void {
+  sessions.clockMs += elapsedMs;
+}
+
+/** Records contact with a broker. Messages from an earlier incarnation are ignored. */
+export function renewSession(
+  sessions: SessionsState,
+  nodeId: NodeId,
+  brokerEpoch: BrokerEpoch,
+): void {
+  const contact = sessions.contacts.get(nodeId);
+  if (contact?.brokerEpoch === brokerEpoch) {
+    contact.lastContactMs = sessions.clockMs;
+    contact.hasContact = true;
+    contact.brokenMs = undefined;
+    contact.isRefused = false;
+  } else if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
+    startSession(sessions, nodeId, brokerEpoch).hasContact = true;
+  }
+}
+
+/** The connection to a broker broke, or a new one was refused. */
+export function recordDisconnect(
+  sessions: SessionsState,
+  nodeId: NodeId,
+  isRefused: boolean,
+): void {
+  const contact = sessions.contacts.get(nodeId);
+  if (contact === undefined) return;
+  contact.brokenMs ??= sessions.clockMs;
+  contact.isRefused ||= isRefused;
+}
+
+/**
+ * A broken connection alone does not mean `gone`. Otherwise a rejected duplicate broker could
+ * register before the real one has reconnected.
+ */
+export function brokerPresence(sessions: SessionsState, broker: BrokerImage): Presence {
+  const contact = sessions.contacts.get(broker.nodeId);
+  if (contact?.brokerEpoch !== broker.brokerEpoch) return 'gone';
+  if (expiryReason(sessions, contact) !== undefined) return 'gone';
+  return contact.hasContact ? 'confirmed' : 'presumed';
+}
+
+/** Returns true, and restarts the interval, if a new storage stamp is due. */
+export function claimStampRenewal(sessions: SessionsState, nodeId: NodeId): boolean {
+  const contact = sessions.contacts.get(nodeId);
+  if (contact === undefined || sessions.clockMs - contact.stampedMs < stampIntervalMs) return false;
+  contact.stampedMs = sessions.clockMs;
+  return true;
+}
+
+interface ExpiredSession {
+  readonly broker: BrokerImage;
+  readonly reason: string;
+  readonly silentMs: number;
+}
+
+/** Lists the unfenced brokers whose sessions have expired. */
+export function expiredSessions(
+  sessions: SessionsState,
+  image: Pick<MetadataImage, 'brokers'>,
+): ExpiredSession[] {
+  const expired: ExpiredSession[] = [];
+  for (const broker of image.brokers.values()) {
+    const { nodeId, brokerEpoch } = broker;
+    let contact = sessions.contacts.get(nodeId);
+    if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
+      // No contact yet, so start the session now. Include fenced brokers, which may be starting up.
+      contact = startSession(sessions, nodeId, brokerEpoch);
+    }
+    if (broker.state === 'fenced') continue;
+    const reason = expiryReason(sessions, contact);
+    const silentMs = sessions.clockMs - contact.lastContactMs;
+    if (reason !== undefined) expired.push({ broker, reason, silentMs });
+  }
+  return expired;
+}
+
+/** Returns the time until the next session would expire without further contact. */
+export function msUntilNextExpiry(
+  { clockMs, sessionMs, reconnectGraceMs, contacts }: SessionsState,
+  image: Pick<MetadataImage, 'brokers'>,
+): number {
+  let soonestMs = Infinity;
+  for (const { nodeId, state } of image.brokers.values()) {
+    const contact = state === 'fenced' ? undefined : contacts.get(nodeId);
+    if (contact === undefined) continue;
+    const { lastContactMs, brokenMs = Infinity } = contact;
+    soonestMs = Math.min(
+      soonestMs,
+      lastContactMs + withDriftMargin(sessionMs),
+      brokenMs + reconnectGraceMs,
+    );
+  }
+  return soonestMs - clockMs;
+}
+
+function withDriftMargin(sessionMs: number): number {
+  return sessionMs * (1 + driftMargin);
+}
+
+function expiryReason(sessions: SessionsState, contact: Contact): string | undefined {
+  const { clockMs, sessionMs, reconnectGraceMs } = sessions;
+  if (contact.brokenMs !== undefined) {
+    if (contact.isRefused) return 'the connection was lost and the broker refused a new one';
+    if (clockMs - contact.brokenMs >= reconnectGraceMs)
+      return 'the connection was lost and the broker did not reconnect';
+  }
+  const isSilent = clockMs - contact.lastContactMs > withDriftMargin(sessionMs);
+  return isSilent ? 'no heartbeat within the session timeout' : undefined;
+}
+
+function startSession(sessions: SessionsState, nodeId: NodeId, brokerEpoch: BrokerEpoch): Contact {
+  const { clockMs } = sessions;
+  const contact: Contact = {
+    brokerEpoch,
+    lastContactMs: clockMs,
+    hasContact: false,
+    brokenMs: undefined,
+    isRefused: false,
+    stampedMs: clockMs,
+  };
+  sessions.contacts.set(nodeId, contact);
+  return contact;
+}

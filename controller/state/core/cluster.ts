@@ -1,0 +1,141 @@
+/** Cluster-wide decisions: bootstrap, producer ID blocks, the feature level and the voter set. */
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { record, type Voter } from '../../../proto/metadata/records.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import {
+  type ClusterId,
+  type NodeId,
+  type ProducerId,
+  producerId,
+} from '../../../proto/model/ids.ts';
+import type { BrokerEpoch } from '../../../proto/model/offset.ts';
+import { registeredBroker } from './brokers/heartbeat.ts';
+import { decided, type Outcome, rejected } from './decision.ts';
+
+/** Decides a cluster's first change. Repeating it with the same cluster ID has no effect. */
+export function decideBootstrap(
+  image: MetadataImage,
+  request: {
+    readonly clusterId: ClusterId;
+    readonly voters: readonly Voter[];
+    readonly featureLevel: number;
+  },
+): Outcome<undefined> {
+  if (image.clusterId === request.clusterId) return decided(undefined);
+  if (image.clusterId !== undefined) {
+    const facts = { clusterId: image.clusterId };
+    return rejected(
+      'CLUSTER_MISMATCH',
+      `the cluster was already bootstrapped with ID ${image.clusterId}`,
+      facts,
+    );
+  }
+  const evidence = { voters: request.voters.map(({ nodeId }) => nodeId).join(',') };
+  const subject = `cluster ${request.clusterId}`;
+  const event = { kind: 'cluster-formed', subject, reason: 'first start', evidence } as const;
+  return decided(undefined, [record('clusterFormed', request)], [event]);
+}
+
+const producerIdBlockSize = 1000;
+
+/** Allocates a block of producer IDs. IDs left unused by a crash are never reissued (rule B6.1). */
+export function decideProducerIds(
+  image: MetadataImage,
+  request: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
+): Outcome<{ readonly first: ProducerId; readonly count: number }> {
+  const broker = registeredBroker(image, request);
+  if ('code' in broker) return broker;
+  const first = image.nextProducerId;
+  if (!Number.isSafeInteger(first + producerIdBlockSize)) {
+    return rejected('OVERLOADED', 'the cluster has run out of producer IDs', { next: first });
+  }
+  const { nodeId } = request;
+  const block = { nodeId, first: producerId(first), count: producerIdBlockSize };
+  return decided({ first, count: producerIdBlockSize }, [record('producerIdsAllocated', block)]);
+}
+
+export interface NodeFeatureLevel {
+  readonly nodeId: NodeId;
+  /**
+   * Undefined if the node has not connected. It is then assumed to support only the lowest level.
+   */
+  readonly featureMax: number | undefined;
+}
+
+/** Raises the feature level. A `level` of 0 selects the highest one that every node supports. */
+export function decideFeatureLevel(
+  image: MetadataImage,
+  level: number,
+  voters: readonly NodeFeatureLevel[],
+): Outcome<{ readonly level: number; readonly hindrance?: string }> {
+  const { to, blocker, highest } = supportedLevels([...image.brokers.values(), ...voters]);
+  const wanted = level === 0 ? Math.max(to, image.featureLevel) : level;
+  const response = {
+    level: wanted,
+    ...(level === 0 && wanted < highest && { hindrance: blocker }),
+  };
+  if (wanted === image.featureLevel) return decided(response);
+  if (!Number.isInteger(wanted) || wanted < image.featureLevel || wanted > to) {
+    const detail = wanted > to ? `: ${blocker}` : '';
+    return rejected(
+      'UNSUPPORTED_VERSION',
+      `cannot set feature level ${wanted}; expected ${image.featureLevel} to ${to}${detail}`,
+      { level: wanted, from: image.featureLevel, to },
+    );
+  }
+  const evidence = { before: image.featureLevel, level: wanted };
+  const event = {
+    kind: 'features-finalised',
+    subject: 'cluster',
+    reason: 'requested by an operator',
+    evidence,
+  } as const;
+  return decided(response, [record('featureLevelFinalised', { level: wanted })], [event]);
+}
+
+/**
+ * Returns the highest level that all nodes support (`to`), the highest that any supports, and a
+ * description of the first node that limits `to`.
+ */
+function supportedLevels(nodes: readonly NodeFeatureLevel[]): {
+  to: number;
+  blocker: string;
+  highest: number;
+} {
+  const levels = { to: Infinity, blocker: '', highest: 0 };
+  for (const { nodeId, featureMax } of nodes) {
+    const level = featureMax ?? featureLevels.featureMin;
+    levels.highest = Math.max(levels.highest, level);
+    if (level >= levels.to) continue;
+    levels.to = level;
+    levels.blocker =
+      featureMax === undefined
+        ? `node ${nodeId} has not connected to the active controller`
+        : `node ${nodeId} supported only up to level ${level} when it last started`;
+  }
+  return levels;
+}
+
+/** Records the current Raft voter set in the metadata. Raft makes the actual change (rule B4.7). */
+export function decideVoters(
+  image: MetadataImage,
+  voters: readonly Voter[],
+  reason: string,
+): Outcome<undefined> {
+  const format = (members: readonly Voter[]): string =>
+    members
+      .map(({ nodeId, storageId, host, port, isLearner }) =>
+        [nodeId, storageId, host, port, isLearner ? 'learner' : 'voter'].join(' '),
+      )
+      .join(', ');
+  if (format(voters) === format(image.voters)) return decided(undefined);
+  if (!voters.some(({ isLearner }) => !isLearner)) {
+    return rejected('INVALID_VOTERS', 'a quorum needs at least one voter');
+  }
+  if (new Set(voters.map(({ nodeId }) => nodeId)).size < voters.length) {
+    return rejected('INVALID_VOTERS', 'the voter set contains a node twice');
+  }
+  const evidence = { before: format(image.voters), voters: format(voters) };
+  const event = { kind: 'voters-changed', subject: 'cluster', reason, evidence } as const;
+  return decided(undefined, [record('votersChanged', { voters })], [event]);
+}

@@ -1,0 +1,336 @@
+/** Creating and deleting topics, adding partitions and changing topic settings. */
+
+import { partitionMinIsr, targetReplicas } from '../../../../proto/metadata/eligibility.ts';
+import type { MetadataImage, TopicImage } from '../../../../proto/metadata/image.ts';
+import { recoveryEpochFloor } from '../../../../proto/metadata/quorum-recovery.ts';
+import { type PartitionState, record } from '../../../../proto/metadata/records.ts';
+import { type NodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { formatSettingError } from '../../../../proto/model/setting.ts';
+import { readTopicSettings, validateTopicSetting } from '../../../../proto/model/topic-settings.ts';
+import {
+  decided,
+  type EventDraft,
+  findAlterableTopic,
+  type Outcome,
+  type Rejection,
+  rejected,
+} from '../decision.ts';
+import { type AvoidedBrokers, noAvoidedBrokers } from '../elections/successor.ts';
+import { nextState, partitionChangedRecord, withIsr } from '../partition-state.ts';
+import { advanceReassignment } from '../reassignment.ts';
+import { defaultReplicationFactor, placeReplicas, remainingBrokers } from './placement.ts';
+import {
+  validateAssignment,
+  validateCapacity,
+  validateConfig,
+  validatePartitionCount,
+  validateReplicationFactor,
+  validateTopicName,
+} from './validation.ts';
+
+export interface CreateTopic {
+  readonly name: string;
+  /** Defaults to the length of `assignment`, or 1. */
+  readonly partitions: number | undefined;
+  /** Defaults to 3, or to the number of brokers if that is lower. */
+  readonly replicationFactor: number | undefined;
+  readonly config: ReadonlyMap<string, string>;
+  /** The replicas of each partition, or empty for automatic placement. */
+  readonly assignment: readonly (readonly NodeId[])[];
+  readonly validateOnly: boolean;
+  readonly isInternal: boolean;
+}
+
+/** Random values, supplied by the caller so that the decision stays pure. */
+interface TopicRandomness {
+  readonly topicId: TopicId;
+  /** In [0, 1). */
+  readonly random: number;
+}
+
+export function decideCreateTopic(
+  image: MetadataImage,
+  request: CreateTopic,
+  { topicId, random }: TopicRandomness,
+  full?: ReadonlySet<NodeId>,
+): Outcome<{ readonly topicId: TopicId }> {
+  const { name, config, isInternal } = request;
+  // Check the name first, so that an existing topic gives TOPIC_EXISTS even if brokers are down.
+  const badName = validateTopicName(image, name, isInternal);
+  if (badName !== undefined) return badName;
+  const shape = resolveShape(image, request);
+  if ('code' in shape) return shape;
+  // Internal topics are exempt, so that consumer groups work in a cluster at its limits.
+  const tooMany = isInternal ? undefined : validateCapacity(image, sizeOf(shape));
+  const rejection = validateConfig(config, shape.replicationFactor) ?? tooMany;
+  if (rejection !== undefined) return rejection;
+  if (request.validateOnly) return decided({ topicId });
+  const settings = readTopicSettings(config);
+  const placed =
+    request.assignment.length > 0
+      ? request.assignment
+      : placeReplicas(image, { ...shape, settings, existing: [], random, full });
+  const partitions = placed.map((replicas, i) => newPartition(image, { settings }, i, replicas));
+  const event = {
+    kind: 'topic-created',
+    subject: name,
+    reason: 'admin request',
+    evidence: {
+      topicId,
+      ...shape,
+      settings: [...config].map((entry) => entry.join('=')).join(' '),
+    },
+  } as const;
+  const created = record('topicCreated', { topicId, name, isInternal, config, partitions });
+  return decided({ topicId }, [created], [event]);
+}
+
+/** Brokers delete a topic's data only in response to this record (rule 6.14). */
+export function decideDeleteTopic(image: MetadataImage, name: string): Outcome<undefined> {
+  const topic = findAlterableTopic(image, name);
+  if ('code' in topic) return topic;
+  const { topicId } = topic;
+  const evidence = { topicId, partitions: topic.partitions.size };
+  const event = {
+    kind: 'topic-deleted',
+    subject: name,
+    reason: 'admin request',
+    evidence,
+  } as const;
+  return decided(undefined, [record('topicDeleted', { topicId })], [event]);
+}
+
+/** `total` is the partition count after the change. */
+export function decideAddPartitions(
+  image: MetadataImage,
+  request: { readonly name: string; readonly total: number },
+  random: number,
+  full?: ReadonlySet<NodeId>,
+): Outcome<undefined> {
+  const topic = findAlterableTopic(image, request.name);
+  if ('code' in topic) return topic;
+  const current = topic.partitions.size;
+  const first = topic.partitions.get(partitionNumber(0));
+  const replicationFactor = first === undefined ? 1 : currentReplicationFactor(image, first);
+  const shape = { partitions: request.total - current, replicationFactor };
+  const rejection =
+    validateGrowth(request.name, current, request.total) ??
+    validateReplicationFactor(image, replicationFactor) ??
+    validateCapacity(image, sizeOf(shape));
+  if (rejection !== undefined) return rejection;
+  const placed = placeReplicas(image, {
+    ...shape,
+    settings: topic.settings,
+    existing: topic.partitions.values(),
+    random,
+    full,
+  });
+  const partitions = placed.map((replicas, i) =>
+    aboveLostHistory(image, newPartition(image, topic, current + i, replicas)),
+  );
+  const { topicId } = topic;
+  const evidence = { from: current, to: request.total };
+  const event = {
+    kind: 'partitions-added',
+    subject: request.name,
+    reason: 'admin request',
+    evidence,
+  } as const;
+  return decided(undefined, [record('partitionsAdded', { topicId, partitions })], [event]);
+}
+
+function validateGrowth(name: string, current: number, total: number): Rejection | undefined {
+  const rejection = validatePartitionCount(total, current + 1);
+  if (rejection === undefined || total > current) return rejection;
+  const message =
+    total === current
+      ? `the partition count of "${name}" is already ${current}`
+      : `cannot reduce the partition count of "${name}" from ${current} to ${total}`;
+  return { ...rejection, message };
+}
+
+/**
+ * While a reassignment can still be cancelled, uses the larger of its old and new replica counts.
+ */
+function currentReplicationFactor(image: MetadataImage, state: PartitionState): number {
+  const former = state.adding.length > 0 ? state.formerReplicas.length : 0;
+  return Math.max(targetReplicas(state).length, Math.min(former, remainingBrokers(image).length));
+}
+
+interface Shape {
+  readonly partitions: number;
+  readonly replicationFactor: number;
+}
+
+function sizeOf({ partitions, replicationFactor }: Shape) {
+  return { partitions, replicas: partitions * replicationFactor };
+}
+
+function resolveShape(image: MetadataImage, request: CreateTopic): Shape | Rejection {
+  const { assignment } = request;
+  const [first] = assignment;
+  if (first !== undefined) {
+    const rejection =
+      validatePartitionCount(assignment.length, 1) ?? validateAssignment(image, assignment);
+    if (rejection !== undefined) return rejection;
+    const shape = { partitions: assignment.length, replicationFactor: first.length };
+    if ((request.partitions ?? shape.partitions) !== shape.partitions) {
+      return rejected(
+        'INVALID_PARTITIONS',
+        `the request specifies ${request.partitions} partitions, but the assignment has ${shape.partitions}`,
+      );
+    }
+    const isMismatch = (request.replicationFactor ?? first.length) !== first.length;
+    if (!isMismatch) return shape;
+    return rejected(
+      'INVALID_REPLICATION_FACTOR',
+      `the request specifies replication factor ${request.replicationFactor}, but the assignment has ${first.length} replicas per partition`,
+    );
+  }
+  const partitions = request.partitions ?? 1;
+  const brokers = remainingBrokers(image).length;
+  const replicationFactor =
+    request.replicationFactor ?? Math.max(1, Math.min(defaultReplicationFactor, brokers));
+  const rejection =
+    validatePartitionCount(partitions, 1) ?? validateReplicationFactor(image, replicationFactor);
+  return rejection ?? { partitions, replicationFactor };
+}
+
+/**
+ * All replicas start empty, so the first active one leads without an election. If the ISR is below
+ * min ISR, nothing can be committed, so the inactive replicas go in the ELR (rule B3.7).
+ */
+function newPartition(
+  image: Pick<MetadataImage, 'brokers'>,
+  topic: Pick<TopicImage, 'settings'>,
+  number: number,
+  replicas: readonly NodeId[],
+): PartitionState {
+  const isr = replicas.filter((node) => image.brokers.get(node)?.state === 'active');
+  const state: PartitionState = {
+    partition: partitionNumber(number),
+    leader: isr[0],
+    leaderEpoch: leaderEpoch(1),
+    partitionEpoch: partitionEpoch(1),
+    replicas,
+    isr,
+    elr: [],
+    lastKnownElr: [],
+    semiSyncMembers: [],
+    semiSyncReplicas: 0,
+    adding: [],
+    removing: [],
+    formerReplicas: [],
+    suspects: [],
+    unconfirmed: [],
+    roundPurpose: 'unspecified',
+  };
+  if (isr.length >= partitionMinIsr(topic, state)) return state;
+  return { ...state, elr: replicas.filter((node) => !isr.includes(node)) };
+}
+
+/**
+ * A quorum recovery may have lost a partition with this number, whose logs and consumer positions
+ * still exist. To keep them apart, the new partition starts in a higher epoch, as if an unclean
+ * election had discarded all earlier data.
+ */
+function aboveLostHistory(image: MetadataImage, fresh: PartitionState): PartitionState {
+  const floor = recoveryEpochFloor(image);
+  if (floor === 0) return fresh;
+  return {
+    ...fresh,
+    leaderEpoch: leaderEpoch(floor + fresh.leaderEpoch),
+    partitionEpoch: partitionEpoch(floor + fresh.partitionEpoch),
+    // Below the first leader epoch, because an uncleanly elected leader discards data after
+    // corruption.
+    uncleanEpoch: leaderEpoch(floor),
+  };
+}
+
+interface AlterTopic {
+  readonly name: string;
+  readonly set: ReadonlyMap<string, string>;
+  /** Settings that go back to their default. */
+  readonly reset: readonly string[];
+}
+
+/** Changes a topic's settings. Commits nothing if they already have the requested values. */
+export function decideAlterTopic(
+  image: MetadataImage,
+  request: AlterTopic,
+  avoided: AvoidedBrokers = noAvoidedBrokers,
+): Outcome<undefined> {
+  const topic = findAlterableTopic(image, request.name);
+  if ('code' in topic) return topic;
+  for (const name of request.reset) {
+    if (request.set.has(name)) {
+      return rejected('INVALID_CONFIG', `setting ${name} is both set and reset`, { setting: name });
+    }
+    if (topic.config.has(name)) continue;
+    // Validate a dummy value, just to find out whether the setting exists.
+    const invalidSetting = validateTopicSetting(name, '');
+    if (invalidSetting?.expected.startsWith('a known setting') === true) {
+      return rejected('INVALID_CONFIG', formatSettingError(invalidSetting), {
+        setting: name.slice(0, 255),
+      });
+    }
+  }
+  const config = new Map([...topic.config, ...request.set]);
+  for (const name of request.reset) config.delete(name);
+  // Keep settings written by a newer version without validating them. They have no effect here.
+  const toValidate = [...config].filter(
+    ([name, value]) => request.set.has(name) || validateTopicSetting(name, value) === undefined,
+  );
+  const rejection = validateConfig(new Map(toValidate), smallestReplicaCount(topic));
+  if (rejection !== undefined) return rejection;
+  if (isSameConfig(config, topic.config)) return decided(undefined);
+  const { topicId } = topic;
+  const settings = readTopicSettings(config);
+  const records = [record('topicConfigChanged', { topicId, config })];
+  const evidence = {
+    set: [...request.set].map((entry) => entry.join('=')).join(' '),
+    reset: [...new Set(request.reset)].join(' '),
+  };
+  const events: EventDraft[] = [
+    { kind: 'topic-altered', subject: request.name, reason: 'admin request', evidence },
+  ];
+  const altered = { ...topic, settings };
+  for (const partition of applyMinIsrChange(topic, altered)) {
+    // A reassignment may have been blocked by the old min ISR, and no proposal may come to resume
+    // it.
+    const steps = advanceReassignment(image, { topic: altered, partition }, { avoided });
+    records.push(partitionChangedRecord(topicId, partition), ...steps.records);
+    events.push(...steps.events);
+  }
+  return decided(undefined, records, events);
+}
+
+/**
+ * Raises the epoch of each partition whose min ISR changes, which invalidates proposals based on
+ * the old value. A leader could otherwise consider a smaller ISR sufficient, and advance the high
+ * watermark past a replica that the controller keeps in the ELR.
+ */
+function* applyMinIsrChange(
+  before: TopicImage,
+  after: TopicImage,
+): IterableIterator<PartitionState> {
+  if (before.settings.minInsyncReplicas === after.settings.minInsyncReplicas) return;
+  for (const state of before.partitions.values()) {
+    if (partitionMinIsr(before, state) === partitionMinIsr(after, state)) continue;
+    yield nextState(after, state, withIsr(state, state.isr));
+  }
+}
+
+/** Returns the lowest replica count of any partition, before or after its reassignment. */
+function smallestReplicaCount(topic: TopicImage): number {
+  let least = Infinity;
+  for (const { replicas, adding, removing } of topic.partitions.values()) {
+    least = Math.min(least, replicas.length - Math.max(adding.length, removing.length));
+  }
+  return least;
+}
+
+function isSameConfig(a: ReadonlyMap<string, string>, b: ReadonlyMap<string, string>): boolean {
+  return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
+}
