@@ -28,7 +28,7 @@ export function explainExpiry(
  * Classifies certificate errors. A TLS alert comes from the server, so it is about the client's
  * certificate; any other mention is about the server's.
  */
-export function certificateProblem({
+function certificateProblem({
   message: text,
   facts,
 }: HighwaterError): 'wanted' | 'not-accepted' | 'expired' | undefined {
@@ -40,7 +40,7 @@ export function certificateProblem({
 }
 
 /** Describes the likely cause and fix, falling back to the transport's message. */
-export function probableCause(error: HighwaterError, hasCertificate: boolean): string {
+function probableCause(error: HighwaterError, hasCertificate: boolean): string {
   const { message: text } = error;
   if (notTls.test(text))
     return 'the server does not speak TLS: connect without TLS, or check that this is the client port';
@@ -58,7 +58,7 @@ export function probableCause(error: HighwaterError, hasCertificate: boolean): s
   return text;
 }
 
-export interface ConnectAttempt {
+interface ConnectAttempt {
   /** The bootstrap addresses, comma-separated. */
   readonly brokers: string;
   readonly connectTimeoutMs: number;

@@ -37,7 +37,7 @@ export interface ClientRuntime {
 }
 
 /** `produce` and `fetch` carry records; `control` carries everything else. */
-export type ChannelPurpose = 'control' | 'produce' | 'fetch';
+type ChannelPurpose = 'control' | 'produce' | 'fetch';
 
 export class ConnectionPool {
   /** Sent with every request: the bearer token and the client ID. */
@@ -229,7 +229,7 @@ interface KnownCluster {
  * node receives it, `onMisdirected` runs before the caller sees the error, so that the retry uses a
  * new connection.
  */
-export function addressedChannel(
+function addressedChannel(
   channel: RpcChannel,
   known: () => KnownCluster,
   onMisdirected: () => void,

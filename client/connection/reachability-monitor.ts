@@ -9,7 +9,7 @@ import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { CallObserver } from './observed-connector.ts';
 
-export interface ReachabilityMonitorOptions {
+interface ReachabilityMonitorOptions {
   readonly clock: Clock;
   /** Returns the unfenced broker at an address, if any. */
   readonly liveBrokerAt: (address: string) => Broker | undefined;

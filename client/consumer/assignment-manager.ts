@@ -19,7 +19,7 @@ import { diffAssignment } from './core/assignment-change.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import { type AssignedPartition, type OpenOptions, openPartitions } from './start-positions.ts';
 
-export interface AssignmentManagerOptions extends OpenOptions {
+interface AssignmentManagerOptions extends OpenOptions {
   readonly fetcher: Fetcher;
   /** Whether to commit handled records before releasing a partition. */
   readonly isAutoCommitting: () => boolean;

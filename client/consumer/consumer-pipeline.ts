@@ -313,7 +313,7 @@ export class ConsumerPipeline {
  * Remembers records that were handled but not committed when a session ended, so that the next
  * `commit()` fails instead of silently skipping them.
  */
-export class UncommittedWork {
+class UncommittedWork {
   /** The most recently lost ownership of each partition that had something to commit. */
   readonly #lost = new Map<string, OwnedPartition>();
 

@@ -28,7 +28,7 @@ import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
 import type { CoordinatorClient } from './coordinator-client.ts';
 
-export interface MembershipListener {
+interface MembershipListener {
   onAssignment(assignment: Assignment): void;
   /** The session ended, so other members may own this member's partitions. */
   onLost(): void;

@@ -226,7 +226,7 @@ export function laneForKey(key: Uint8Array, lanes: number): number {
 /** Approximate size of the objects that represent one record. */
 const recordOverheadBytes = 200;
 
-export function queuedRecordBytes({ key, value, headers }: ReadRecord): number {
+function queuedRecordBytes({ key, value, headers }: ReadRecord): number {
   let bytes = recordOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers) bytes += header.value?.length ?? 0;
   return bytes;
@@ -235,7 +235,7 @@ export function queuedRecordBytes({ key, value, headers }: ReadRecord): number {
 /**
  * Copies an undelivered record's bytes, so that it does not retain its whole batch while queued.
  */
-export function detachFromBatch(record: ReadRecord): void {
+function detachFromBatch(record: ReadRecord): void {
   replaceViews(record, (view) => Buffer.from(view));
 }
 
@@ -246,7 +246,7 @@ export function copyRecordsTogether(records: readonly ReadRecord[]): void {
   for (const record of records) replaceViews(record, () => copies[at++] as Buffer);
 }
 
-export function recordBuffers({ key, value, headers }: ReadRecord): Buffer[] {
+function recordBuffers({ key, value, headers }: ReadRecord): Buffer[] {
   return [key, value, ...headers.map((header) => header.value)].filter((view) => view !== null);
 }
 

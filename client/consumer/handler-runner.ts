@@ -303,7 +303,7 @@ const maxCauses = 5;
  * The original timestamp moves to a header, or retention could delete an old record immediately.
  * Dead-letter headers from an earlier failure are dropped.
  */
-export function buildDeadLetters(
+function buildDeadLetters(
   record: ReadRecord,
   error: unknown,
   { topic, group }: { readonly topic: string; readonly group: string },
@@ -337,7 +337,7 @@ function prefixHeader([name, value]: readonly [string, string]): [string, string
 }
 
 /** Describes an error with its causes, since wrappers such as "fetch failed" say little alone. */
-export function describeError(error: unknown): string {
+function describeError(error: unknown): string {
   const texts: string[] = [];
   let next = error;
   while (next instanceof Error && texts.length < maxCauses) {

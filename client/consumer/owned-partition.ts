@@ -150,7 +150,9 @@ export class OwnedPartition {
     if (seekId === this.#seekId && isFurther) this.#committed = offset;
   }
 
-  /** Returns the oldest record's age since delivery or resume, once, if it reaches the threshold. */
+  /**
+   * Returns the oldest record's age since delivery or resume, once, if it reaches the threshold.
+   */
   pollSlowHandler(nowMs: number, thresholdMs: number): number | undefined {
     const beganMs = this.#tracker.oldestBeganMs;
     if (beganMs === undefined || beganMs === this.#reportedSlowMs) return undefined;

@@ -28,7 +28,7 @@ export interface Delivery<Item> {
   readonly first: Offset;
 }
 
-export interface RecordSourceOptions {
+interface RecordSourceOptions {
   readonly fetcher: Fetcher;
   readonly assignments: AssignmentManager;
   readonly clock: Clock;

@@ -25,7 +25,7 @@ import { addressOf, applyUpdate, type ClusterView, emptyView } from './cluster-v
 
 const backoff = { minMs: 20, maxMs: 1_000 };
 
-export interface MetadataWatcherOptions {
+interface MetadataWatcherOptions {
   readonly runtime: ClientRuntime;
   readonly channels: ConnectionPool;
   /** Bootstrap addresses. */
@@ -300,7 +300,7 @@ export class MetadataWatcher {
  * Cycles through live brokers, then bootstrap addresses, then fenced brokers. Avoids returning the
  * same address twice in a row.
  */
-export class BrokerRotation {
+class BrokerRotation {
   readonly #bootstrap: readonly string[];
   #addresses: readonly string[];
   #index: number;
@@ -354,7 +354,7 @@ const maxTimeoutFactor = 8;
 const slowResponseTtlMs = 30_000;
 
 /** The adaptive timeout for requests on the metadata stream. */
-export class ResponseTimeout {
+class ResponseTimeout {
   #lastRequest = { atMs: 0, timeoutMs: 0 };
   /** The timeout that each recent slow response calls for. Each entry expires independently. */
   #slowResponses: { readonly timeoutMs: number; readonly untilMs: number }[] = [];
@@ -392,7 +392,7 @@ const stalePollIntervalMs = 5_000;
  * A new client cannot tell how old that metadata is, so it searches without delay until it finds an
  * up-to-date broker or has tried them all. If none knows the cluster, it waits and searches again.
  */
-export class StaleBrokerPolicy {
+class StaleBrokerPolicy {
   /** Addresses tried in this search. Empty between searches; undefined after the last. */
   #tried: Set<string> | undefined = new Set();
   #switchedMs = Number.NEGATIVE_INFINITY;

@@ -7,7 +7,7 @@ import type { ClientContext } from '../client-context.ts';
 const graceMs = 1_000;
 export const topicLookupTimeoutMs = 10_000;
 
-export interface TopicLookupOptions {
+interface TopicLookupOptions {
   /** The partition that the caller needs. Defaults to 0. */
   readonly partition?: number | undefined;
   readonly signal?: AbortSignal | undefined;

@@ -190,7 +190,7 @@ function toWrittenRange(batch: BatchReceipt, from: number, count: number): Writt
   });
 }
 
-export interface DeferredReceipt {
+interface DeferredReceipt {
   readonly promise: Promise<Receipt>;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (error: HighwaterError) => void;

@@ -27,7 +27,7 @@ import { failureToError, isDenial } from '../errors.ts';
 import { isWindowFull, maxLingerMs, shouldSend } from './core/linger.ts';
 import type { PartitionLeader, PartitionProducer, PendingBatch } from './partition-producer.ts';
 
-export interface BrokerSenderOptions {
+interface BrokerSenderOptions {
   readonly address: string;
   readonly clock: Clock;
   readonly channels: ConnectionPool;
@@ -339,7 +339,7 @@ export class BrokerSender implements PartitionLeader {
   }
 }
 
-export function toPartitionWrite(
+function toPartitionWrite(
   partition: PartitionProducer,
   batch: PendingBatch,
   batchBytes: number,
@@ -362,7 +362,7 @@ interface ProduceHandlers extends RpcStreamHandlers<ProduceResponse> {
 }
 
 /** A produce stream. Adds the care that acks=none needs, since those requests get no response. */
-export class ProduceStream {
+class ProduceStream {
   readonly channel: RpcChannel;
   readonly #shared: SharedChannel;
   readonly #stream: RpcStream<ProduceRequest>;
@@ -426,7 +426,7 @@ const streamRejectionCodes: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
 ]);
 
-export function isStreamRejection({ code }: HighwaterError): boolean {
+function isStreamRejection({ code }: HighwaterError): boolean {
   return streamRejectionCodes.has(code);
 }
 
@@ -460,7 +460,7 @@ const probeTimeoutMs = 10_000;
  * Tracks whether this client can reach a broker, which the metadata cannot show: a firewall may
  * separate only these two. Recovery is detected by probes, so no record is risked on it.
  */
-export class BrokerReachability {
+class BrokerReachability {
   readonly #options: BrokerSenderOptions;
   #isUnreachable = false;
   #nextProbeMs = 0;

@@ -14,7 +14,7 @@ export interface BulkSummary {
   readonly degraded: number;
 }
 
-export interface BulkHost {
+interface BulkHost {
   readonly clock: Clock;
   /** Appends a record. Returns a promise if the next one must wait for memory. */
   append(record: ProducerRecord, acks: Acks, group: GroupWaiter): Promise<void> | undefined;

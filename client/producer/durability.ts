@@ -66,11 +66,11 @@ export interface StoredLimits {
   readonly signal?: AbortSignal;
 }
 
-export const defaultTimeoutMs = 30_000;
+const defaultTimeoutMs = 30_000;
 const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 
-export function validateWantedLevel(wanted: WantedLevel, limits: StoredLimits): void {
+function validateWantedLevel(wanted: WantedLevel, limits: StoredLimits): void {
   const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
   validateOptions(wanted, 'level');
   if ('replicas' in wanted) validateCount(wanted.replicas, 1, 'replicas');

@@ -389,6 +389,6 @@ export class BlockedErrors {
   }
 }
 
-export function noLeaderError(options?: HighwaterErrorOptions): HighwaterError {
+function noLeaderError(options?: HighwaterErrorOptions): HighwaterError {
   return new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader', options);
 }

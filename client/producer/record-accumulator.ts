@@ -411,7 +411,7 @@ function canShareBatch(
 }
 
 /** Brokers may reject a whole batch for one future timestamp, so such a record gets its own. */
-export function isFarInFuture({ timestamp }: ProducerRecord, wallMs: number): boolean {
+function isFarInFuture({ timestamp }: ProducerRecord, wallMs: number): boolean {
   return timestamp !== undefined && timestamp > wallMs + limits.maxTimestampAheadMs / 2;
 }
 
@@ -422,7 +422,7 @@ interface Flush {
 }
 
 /** Tracks the batches that have no outcome yet, for `flush`. */
-export class IncompleteBatches {
+class IncompleteBatches {
   readonly #batches = new SequenceMap<PendingBatch>();
   readonly #flushes: Flush[] = [];
 

@@ -59,7 +59,7 @@ export interface LookupTarget {
 }
 
 /** Unambiguous, because topic names cannot contain a slash. */
-export function lookupKey({ topic, partition }: LookupTarget): string {
+function lookupKey({ topic, partition }: LookupTarget): string {
   return partition === undefined ? topic : `${topic}/${partition}`;
 }
 

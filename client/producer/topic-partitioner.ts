@@ -12,7 +12,7 @@ import type { Partitioner } from './producer-options.ts';
 import type { ProducerRecord } from './producer-record.ts';
 import type { LookupTarget } from './record-backlog.ts';
 
-export interface TopicPartitionerOptions {
+interface TopicPartitionerOptions {
   readonly host: PartitionHost;
   readonly random: Random;
   readonly partitioner: Partitioner | undefined;
@@ -214,7 +214,7 @@ export class ProducerTopics {
  * The best partitions for records without a key: those with at least min ISR, otherwise those with
  * a leader, otherwise all. On an unavailable partition a record would wait until it times out.
  */
-export function healthiestPartitions({ partitions, config }: TopicView): ReadonlySet<number> {
+function healthiestPartitions({ partitions, config }: TopicView): ReadonlySet<number> {
   const settings = readTopicSettings(config);
   const withLeader = partitions.filter(({ leader }) => leader !== undefined);
   const withMinIsr = withLeader.filter(

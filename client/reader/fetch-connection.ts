@@ -22,7 +22,7 @@ import { LivenessMonitor } from '../connection/liveness.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
 import { type CreditHolder, decideGrants } from './core/credit.ts';
 
-export interface FetchConnectionOptions {
+interface FetchConnectionOptions {
   readonly nodeId: NodeId;
   readonly address: string;
   readonly channels: ConnectionPool;
@@ -134,7 +134,7 @@ export class FetchConnection implements CreditHolder {
   }
 }
 
-export interface FetchConnectionsOptions {
+interface FetchConnectionsOptions {
   readonly context: ClientContext;
   readonly level: ReadLevel;
   readonly prefetchBytesMax: number;

@@ -47,7 +47,7 @@ const laggingMs = 1_000;
 /** How long to retry when brokers do not know a partition that the metadata assigns to them. */
 const unknownPartitionTimeoutMs = 10_000;
 
-export interface FetcherOptions {
+interface FetcherOptions {
   readonly context: ClientContext;
   readonly session: Session;
   readonly readFrom: ReadFrom;

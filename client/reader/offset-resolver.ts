@@ -31,7 +31,7 @@ const earliestSpec: OffsetSpec = { kind: 'earliest', value: true };
 const latestSpec: OffsetSpec = { kind: 'latest', value: true };
 
 /** The partition to query, and the limits of the lookup. */
-export interface OffsetTarget {
+interface OffsetTarget {
   readonly context: ClientContext;
   readonly topic: TopicView;
   readonly partition: PartitionNumber;
@@ -121,7 +121,7 @@ export async function resolveStartInRange(
  * Returns an end that is safe for rejecting `position`. A deposed leader may report an outdated
  * end, so one below the position is confirmed with a linearizable query.
  */
-export async function confirmEnd(
+async function confirmEnd(
   target: OffsetTarget,
   end: ReadPosition,
   position: ReadPosition,
@@ -151,7 +151,7 @@ async function findOffset(
 }
 
 /** Runs `attempt` against the current leader until it succeeds, fails for good or times out. */
-export async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<LeaderResult> {
+async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<LeaderResult> {
   const { context, topic, partition, signal } = target;
   const { clock } = context.runtime;
   const { deadlineMs = clock.now() + defaultTimeoutMs } = target;
@@ -208,7 +208,7 @@ function validateNonNegative(value: number, label: string): number {
   return value;
 }
 
-export type RangeOptions = Pick<ReaderOptions, 'follow' | 'to' | 'level' | 'onOutOfRange'>;
+type RangeOptions = Pick<ReaderOptions, 'follow' | 'to' | 'level' | 'onOutOfRange'>;
 
 /** True if the read is bounded. */
 export function hasEnd({ follow, to }: RangeOptions): boolean {
@@ -298,7 +298,7 @@ async function resetOutOfRange(
  * Validates a start position at or beyond the log end, for which a bounded read fetches nothing.
  * The log may have been truncated beneath it, which must fail with POSITION_LOST (rule B6.8).
  */
-export async function checkNotTruncated(
+async function checkNotTruncated(
   target: OffsetTarget,
   { offset, epoch }: ReadPosition,
   end: ReadPosition,

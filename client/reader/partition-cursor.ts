@@ -95,7 +95,9 @@ export class PartitionCursor {
     this.#isEndAwaited = isEndAwaited;
   }
 
-  /** Moves to `position` after OFFSET_OUT_OF_RANGE, but not below the replica's log start offset. */
+  /**
+   * Moves to `position` after OFFSET_OUT_OF_RANGE, but not below the replica's log start offset.
+   */
   reset(position: ReadPosition, logStartOffset: number): void {
     const isRetained = position.offset >= logStartOffset;
     this.#next = isRetained ? position.offset : offset(logStartOffset);
@@ -154,7 +156,7 @@ export class PartitionCursor {
       else if (epoch < current.epoch)
         throw new HighwaterError(
           'POSITION_LOST',
-          `the records of leader epoch ${current.epoch} were lost in a failover`,
+          `The records of leader epoch ${current.epoch} were lost in a failover.`,
           {
             facts: { divergedAt: current.from },
           },

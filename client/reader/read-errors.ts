@@ -29,7 +29,7 @@ export function withPartition(
 ): HighwaterError {
   const { divergedAt } = error.facts;
   // Operators often see only the message, and need this offset to reset a group.
-  const where = divergedAt === undefined ? '' : ` (the log diverged at offset ${divergedAt})`;
+  const where = divergedAt === undefined ? '' : ` The log diverged at offset ${divergedAt}.`;
   return new HighwaterError(error.code, `${topic.name}/${partition}: ${error.message}${where}`, {
     cause: error,
     outcome: error.outcome,

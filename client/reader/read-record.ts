@@ -1,4 +1,6 @@
-/** Records and batches as they are read. Keys, values and headers are views of the batch's memory. */
+/**
+ * Records and batches as they are read. Keys, values and headers are views of the batch's memory.
+ */
 import { inspect } from 'node:util';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
@@ -189,7 +191,7 @@ export function nextRecord(range: PartitionRange, cursor: RecordCursor): ReadRec
 }
 
 /** Advances to the next record in the requested range. Returns false if there is none. */
-export function advanceInRange(range: PartitionRange, cursor: RecordCursor): boolean {
+function advanceInRange(range: PartitionRange, cursor: RecordCursor): boolean {
   while (cursor.next()) {
     const { offset } = cursor;
     if (offset >= range.from) return range.to === undefined || offset < range.to;

@@ -122,7 +122,7 @@ const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
 };
 
 /** The options that have defaults, with those applied. */
-export interface ReaderSettings {
+interface ReaderSettings {
   readonly readFrom: ReadFrom;
   readonly level: NonNullable<ReaderOptions['level']>;
   readonly onOutOfRange: NonNullable<ReaderOptions['onOutOfRange']>;

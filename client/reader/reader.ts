@@ -154,7 +154,8 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       if (!this.#isClosed) this.#catchUp.resolveAll();
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      // Only now: until the error is thrown, lost records may still be delivered or the loop may exit.
+      // Only now: until the error is thrown, lost records may still be delivered or the loop may
+      // exit.
       if (error.code === 'POSITION_LOST')
         this.#cursors
           .find(({ partition }) => String(partition) === error.facts['partition'])
@@ -348,7 +349,7 @@ function firstSince(batch: ReadBatch, sinceMs: number): Offset | undefined {
  * Flattens batches into records. Written by hand because it costs only one resolved promise per
  * record, unlike an async generator. Stops in the middle of a batch if the reader is closed.
  */
-export class RecordIterator implements AsyncIterator<ReadRecord> {
+class RecordIterator implements AsyncIterator<ReadRecord> {
   readonly #batches: AsyncIterator<ReadBatch>;
   readonly #guard: EventLoopGuard;
   readonly #isClosed: () => boolean;
@@ -414,7 +415,7 @@ export class RecordIterator implements AsyncIterator<ReadRecord> {
 }
 
 /** The pending `caughtUp()` calls of a reader. */
-export class CatchUpWaiters {
+class CatchUpWaiters {
   #waiters: { resolve: () => void; reject: (error: HighwaterError) => void }[] = [];
   #error: HighwaterError | undefined;
 

@@ -64,7 +64,7 @@ it.each([0, -1, 1.5])('rejects a node count of %s', async (nodes) => {
 
 it('rejects an unknown option', async () => {
   const options = { node: 1 } as never;
-  await expect(startCluster(options)).rejects.toThrow(/there is no option "node"; expected nodes$/);
+  await expect(startCluster(options)).rejects.toThrow(/unknown option "node"; expected nodes$/);
 });
 
 it.runIf(process.platform === 'linux')('closes all files of a killed node', async () => {

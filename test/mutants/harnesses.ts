@@ -5,7 +5,7 @@ import { InvariantViolation } from '../../proto/model/invariant.ts';
 import { runRandomLeaseTest } from '../broker/cluster/core/random-lease-run.ts';
 import { runCommitSimulation } from '../broker/coordinator/group/core/commit-simulation.ts';
 import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
-import { walkProducer } from '../client/producer/core/producer-walk.ts';
+import { runRandomizedProducer } from '../client/producer/core/randomized-producer.ts';
 import { runRandomizedHistory } from '../controller/state/randomized-history.ts';
 import { searchTailLoss } from '../exhaustive/tail-loss.ts';
 import { runRandomizedQuorum } from '../scenario/raft/randomized.ts';
@@ -70,7 +70,7 @@ export const harnesses: readonly Harness[] = [
     seedsMax: 5_000,
     run: (mutant, seed) =>
       whatBroke(() =>
-        walkProducer(seed, {
+        runRandomizedProducer(seed, {
           steps: 150,
           rules: rulesFor('producer', mutant),
           logRules: rulesFor('log', mutant),

@@ -5,9 +5,9 @@
  */
 
 /** Maps each partition key to the generation in which the partition was assigned. */
-export type AssignedGenerations = ReadonlyMap<string, number>;
+type AssignedGenerations = ReadonlyMap<string, number>;
 
-export interface AssignmentChange {
+interface AssignmentChange {
   readonly release: readonly string[];
   readonly take: readonly string[];
 }

@@ -11,7 +11,7 @@
 import { limits } from '../../../proto/model/limits.ts';
 
 /** What is in flight to one leader, and what is ready to be sent to it. */
-export interface LeaderLoad {
+interface LeaderLoad {
   readonly requestsInFlight: number;
   /** No request was in flight to any leader at the start of this tick. */
   readonly areAllIdle: boolean;

@@ -295,10 +295,10 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
 }
 
 /** `sequence-lost`: the log lacks the preceding batches, so this sequence cannot continue. */
-export type RetryVerdict = 'retry' | 'split' | 'fail' | 'sequence-lost';
+type RetryVerdict = 'retry' | 'split' | 'fail' | 'sequence-lost';
 
 /** `isFirst` is true if no earlier batch is waiting to be retried. */
-export function decideRetry(
+function decideRetry(
   failure: HighwaterError,
   batch: Pick<ProducerBatch<unknown>, 'sequence' | 'canSplit'>,
   isFirst: boolean,
@@ -318,22 +318,22 @@ export function decideRetry(
   return batch.sequence !== undefined || !failure.mayHaveBeenApplied ? 'retry' : 'fail';
 }
 
-export function isOutOfSequence({ code }: HighwaterError): boolean {
+function isOutOfSequence({ code }: HighwaterError): boolean {
   return code === 'OUT_OF_ORDER_SEQUENCE' || code === 'UNKNOWN_PRODUCER';
 }
 
-export function isUncertain(batch: ProducerBatch<unknown>): boolean {
+function isUncertain(batch: ProducerBatch<unknown>): boolean {
   return batch.mayBeWritten || batch.state === 'in-flight';
 }
 
-export function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
+function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
   const outcome = mayBeWritten ? 'maybe-written' : 'not-written';
   if (error.outcome === outcome) return error;
   const { code, message, facts, cause } = error;
   return new HighwaterError(code, message, { facts, cause, outcome });
 }
 
-export function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
+function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
   const last = batch.failure;
   return new HighwaterError(
     'DEADLINE_EXCEEDED',
@@ -347,7 +347,7 @@ export function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
 }
 
 /** Replaces the broker's message about sequence numbers with what it means for the records. */
-export function sequenceLostError({ failure }: ProducerBatch<unknown>): HighwaterError {
+function sequenceLostError({ failure }: ProducerBatch<unknown>): HighwaterError {
   return new HighwaterError(
     failure?.code ?? 'LEADERSHIP_LOST',
     'the batch may have been written, but the leader lost the producer state needed to deduplicate it; not retrying, because that could write it twice',

@@ -57,7 +57,7 @@ function byteAt(bytes: Uint8Array, at: number): number {
 }
 
 /** Inputs for choosing the next sticky partition. */
-export interface StickyChoice {
+interface StickyChoice {
   /** Partitions of the topic. */
   readonly count: number;
   /** Returns a random non-negative integer. */

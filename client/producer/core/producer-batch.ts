@@ -52,7 +52,7 @@ export interface BatchPlan<Waiters> {
  * - `rejected`: waiting for the responses to the other in-flight batches, to preserve order.
  * - `done`: removed from the queue.
  */
-export type BatchState = 'open' | 'ready' | 'in-flight' | 'rejected' | 'done';
+type BatchState = 'open' | 'ready' | 'in-flight' | 'rejected' | 'done';
 
 /**
  * A batch that fills less of its buffer is copied out, so it does not hold the buffer in flight.

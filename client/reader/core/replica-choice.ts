@@ -17,7 +17,7 @@ export interface ReplicaCandidate {
 }
 
 /** `tieBreaker` is a random number, fixed per partition, that spreads readers across replicas. */
-export interface ReplicaPreference {
+interface ReplicaPreference {
   readonly readFrom: ReadFrom;
   readonly rack: string | undefined;
   readonly tieBreaker: number;

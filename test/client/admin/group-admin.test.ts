@@ -104,7 +104,7 @@ describe('GroupAdmin.reset', () => {
 
     const beyond = await cluster.run(rejection(reset({ offset: 4n }, 1)));
     expect(beyond.code).toBe('OFFSET_OUT_OF_RANGE');
-    expect(beyond.message).toContain('orders/1 can be read from 0 to 3, not from 4');
+    expect(beyond.message).toContain('offset 4 is out of range: orders/1 can be read from 0 to 3');
     // Without a partition, the offset must be valid in all of them.
     expect((await cluster.run(rejection(reset({ offset: 3n })))).message).toContain('orders/0');
     const unknown = await cluster.run(rejection(reset('earliest', 33)));

@@ -19,7 +19,7 @@ describe('Admin.deleteRecords', () => {
   it('fails immediately for an unknown topic or partition', async () => {
     expect(await deleteError('orders', 2, 1_000)).toMatchObject({
       code: 'UNKNOWN_PARTITION',
-      message: 'orders has partitions 0 to 1, not 2',
+      message: 'topic "orders" has partitions 0 to 1, not 2',
     });
     expect(await deleteError('nothing', 0, 1_000)).toMatchObject({ code: 'UNKNOWN_TOPIC' });
   });

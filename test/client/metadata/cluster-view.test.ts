@@ -70,7 +70,7 @@ function broker(id: number) {
   };
 }
 
-function begun(): ClusterView {
+function initialView(): ClusterView {
   const first = applyUpdate(
     emptyView,
     update(1, { isSnapshot: true, brokers: [broker(1), broker(2)] }),
@@ -78,52 +78,52 @@ function begun(): ClusterView {
   return applyUpdate(first, withLeader(2, [1, 1], 1));
 }
 
-describe('the view of a cluster', () => {
-  it('follows the leader from update to update', () => {
-    const view = applyUpdate(begun(), withLeader(3, [2, 3], 2));
+describe('applying metadata updates', () => {
+  it('follows a leader change', () => {
+    const view = applyUpdate(initialView(), withLeader(3, [2, 3], 2));
     expect(leaderOf(view, orders, zero)?.broker.nodeId).toBe(2);
   });
 
-  it('has no leader while a round is open', () => {
+  it('shows no leader during an election', () => {
     expect(
-      leaderOf(applyUpdate(begun(), withLeader(3, [2, 2], undefined)), orders, zero),
+      leaderOf(applyUpdate(initialView(), withLeader(3, [2, 2], undefined)), orders, zero),
     ).toBeUndefined();
   });
 
-  it('never goes back to an earlier leader, whoever tells of it', () => {
-    const view = applyUpdate(begun(), withLeader(3, [2, 3], 2));
+  it('ignores an older leader epoch or revision', () => {
+    const view = applyUpdate(initialView(), withLeader(3, [2, 3], 2));
     expect(leaderOf(applyUpdate(view, withLeader(3, [1, 9], 1)), orders, zero)?.broker.nodeId).toBe(
       2,
     );
     expect(applyUpdate(view, withLeader(1, [9, 9], 1))).toBe(view);
   });
 
-  it('stays the same where an update says only what is known', () => {
-    const view = begun();
+  it('returns the same view if the update contains nothing new', () => {
+    const view = initialView();
     expect(applyUpdate(view, update(2, {}))).toBe(view);
     expect(applyUpdate(view, update(2, { controller: nodeId(2) })).controller).toBe(2);
     expect(applyUpdate(view, update(2, { isSnapshot: true })).brokers.size).toBe(0);
   });
 
-  it('forgets everything older at a snapshot', () => {
-    const view = applyUpdate(begun(), update(5, { isSnapshot: true, brokers: [broker(2)] }));
+  it('replaces all earlier state with a snapshot', () => {
+    const view = applyUpdate(initialView(), update(5, { isSnapshot: true, brokers: [broker(2)] }));
     expect([...view.brokers.keys()]).toEqual([2]);
     expect(view.topicsByName.size).toBe(0);
   });
 
-  it('drops topics and brokers that are gone', () => {
+  it('removes deleted topics and brokers', () => {
     const view = applyUpdate(
-      begun(),
+      initialView(),
       update(5, { deletedTopics: [orders], removedBrokers: [nodeId(1)] }),
     );
     expect(view.topicsById.size).toBe(0);
     expect([...view.brokers.keys()]).toEqual([2]);
   });
-});
 
-it('what a broker of an earlier version told is not made whole by changes from a later one', () => {
-  const earlier = { isSnapshot: true, tellsMoves: false };
-  const view = applyUpdate(applyUpdate(emptyView, update(1, earlier)), update(2, {}));
-  expect(view.reportsReassignments).toBe(false);
-  expect(applyUpdate(view, update(2, { isSnapshot: true })).reportsReassignments).toBe(true);
+  it('treats reassignment details from an older broker as unknown until the next snapshot', () => {
+    const earlier = { isSnapshot: true, tellsMoves: false };
+    const view = applyUpdate(applyUpdate(emptyView, update(1, earlier)), update(2, {}));
+    expect(view.reportsReassignments).toBe(false);
+    expect(applyUpdate(view, update(2, { isSnapshot: true })).reportsReassignments).toBe(true);
+  });
 });

@@ -1,17 +1,22 @@
-import { afterEach, describe, expect, it } from 'vitest';
-import { maxLingerMs } from '../../../client/producer/core/linger.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { FakeCluster } from '../support/fake-cluster.ts';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Client } from '../../../client/client.ts';
+import type { Producer } from '../../../client/producer/producer.ts';
+import type { ProducerOptions } from '../../../client/producer/producer-options.ts';
+import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
+import { nextRecord } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
-afterEach(() => cluster.close());
+let topic: FakeTopic;
+let hw: Client;
 
-const requestsOf = (id: number) => cluster.brokers.get(nodeId(id))?.requests ?? 0;
+const record = { topic: 'orders', value: 'v' };
 
-describe('a producer', () => {
-  it('gets a receipt for a record', async () => {
+describe('Producer', () => {
+  afterEach(() => cluster.close());
+
+  it('returns a receipt for a written record', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
@@ -21,148 +26,7 @@ describe('a producer', () => {
     expect(topic.partitions[0]?.values()).toEqual(['v']);
   });
 
-  it('sends at once when idle, and gathers records while requests are on their way', async () => {
-    cluster = new FakeCluster(1);
-    const topic = cluster.createTopic('orders', 1);
-    const hw = await cluster.connect();
-    const producer = hw.producer();
-    await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
-    expect(requestsOf(1)).toBe(1);
-    const sends = Array.from({ length: 10_000 }, (_, n) =>
-      producer.send({ topic: 'orders', value: String(n) }),
-    );
-    await cluster.run(Promise.all(sends));
-    expect(requestsOf(1)).toBeLessThan(10);
-    expect(topic.partitions[0]?.values().slice(1)).toEqual(sends.map((_, n) => String(n)));
-  });
-
-  it('puts the partitions of one leader into one message', async () => {
-    cluster = new FakeCluster(1);
-    cluster.createTopic('orders', 50);
-    const hw = await cluster.connect();
-    const producer = hw.producer();
-    const sends = Array.from({ length: 50 }, (_, partition) =>
-      producer.send({ topic: 'orders', partition, value: 'v' }),
-    );
-    await cluster.run(Promise.all(sends));
-    expect(requestsOf(1)).toBe(1);
-  });
-
-  it('does not fill a message up with what has only just begun, past what does not fit', async () => {
-    cluster = new FakeCluster(1);
-    cluster.createTopic('orders', 3);
-    const hw = await cluster.connect();
-    const producer = hw.producer();
-    const answered: number[] = [];
-    const large = 'v'.repeat(limits.maxCoalescedBytes * 0.6);
-    const sends = [large, large, 'small'].map((value, partition) =>
-      producer.send({ topic: 'orders', partition, value }).then(() => answered.push(partition)),
-    );
-    await cluster.run(Promise.all(sends));
-    expect(answered).toEqual([0, 1, 2]);
-  });
-
-  it('does not wait for more where several batches of one partition are a message', async () => {
-    cluster = new FakeCluster(1);
-    cluster.createTopic('orders', 1);
-    const hw = await cluster.connect();
-    const batchBytesTarget = limits.targetRpcMessageBytes / 2;
-    const producer = hw.producer({ batchBytesTarget });
-    await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
-    const beganMs = cluster.clientClock.now();
-    const value = 'v'.repeat(batchBytesTarget);
-    const records = Array.from({ length: 20 }, () => ({ topic: 'orders', value }));
-    await cluster.run(producer.sendBatch(records));
-    expect(cluster.clientClock.now() - beganMs).toBeLessThan(maxLingerMs);
-  });
-
-  it('holds little more than its records where many batches fill side by side', async () => {
-    const partitions = 100;
-    cluster = new FakeCluster(1);
-    cluster.createTopic('orders', partitions);
-    const producer = (await cluster.connect()).producer();
-    const value = Buffer.alloc(1_000);
-    await cluster.run(producer.send({ topic: 'orders', value }));
-    const count = 80 * partitions;
-    const sends = Array.from({ length: count }, (_, at) =>
-      producer.send({ topic: 'orders', partition: at % partitions, value }),
-    );
-    expect(producer.bufferedBytes).toBeGreaterThan(count * value.length);
-    expect(producer.bufferedBytes).toBeLessThan(1.3 * count * value.length);
-    await cluster.run(Promise.all(sends));
-    expect(producer.bufferedBytes).toBe(0);
-  });
-
-  it('keeps records of one key in one partition, in order', async () => {
-    cluster = new FakeCluster();
-    const topic = cluster.createTopic('orders', 6);
-    const hw = await cluster.connect();
-    const producer = hw.producer();
-    const sends = Array.from({ length: 300 }, (_, n) =>
-      producer.send({ topic: 'orders', key: `k${n % 3}`, value: `${n % 3}:${n}` }),
-    );
-    await cluster.run(Promise.all(sends));
-    for (const key of ['0', '1', '2']) {
-      const homes = topic.partitions.filter((one) =>
-        one.values().some((value) => value.startsWith(`${key}:`)),
-      );
-      expect(homes).toHaveLength(1);
-      const numbers = (homes[0]?.values() ?? [])
-        .filter((value) => value.startsWith(`${key}:`))
-        .map((value) => Number(value.slice(2)));
-      expect(numbers).toEqual(numbers.toSorted((a, b) => a - b));
-      expect(numbers).toHaveLength(100);
-    }
-  });
-
-  it('spreads records without a key over the partitions, a batch at a time', async () => {
-    cluster = new FakeCluster(1);
-    const topic = cluster.createTopic('orders', 3);
-    const hw = await cluster.connect();
-    const producer = hw.producer();
-    for (let round = 0; round < 30; round++) {
-      const sends = Array.from({ length: 10 }, () => producer.send({ topic: 'orders' }));
-      await cluster.run(Promise.all(sends));
-    }
-    for (const partition of topic.partitions) {
-      expect(partition.batches.length).toBeGreaterThan(3);
-      for (const { header } of partition.batches) expect(header.recordCount).toBe(10);
-    }
-  });
-
-  it('writes in bulk without a promise for each record, and tells failures at the flush', async () => {
-    cluster = new FakeCluster(1);
-    const topic = cluster.createTopic('orders', 1);
-    const hw = await cluster.connect();
-    const writer = hw.producer().writer();
-    for (let n = 0; n < 1_000; n++) await writer.write({ topic: 'orders', value: String(n) });
-    expect(await cluster.run(writer.flush())).toEqual({ written: 1_000, degraded: 0 });
-    topic.partitions[0]?.produceErrors.push('INVALID_TIMESTAMP');
-    await writer.write({ topic: 'orders', value: 'refused' });
-    const error = await cluster.run(rejection(writer.flush()));
-    expect(error).toMatchObject({ code: 'INVALID_TIMESTAMP', outcome: 'not-written' });
-    expect(error.facts).toMatchObject({ written: '1000', failed: '1' });
-  });
-
-  it('lets others have their turn while records are written without a pause', async () => {
-    cluster = new FakeCluster(1);
-    cluster.createTopic('orders', 1);
-    const hw = await cluster.connect();
-    const writer = hw.producer().writer();
-    let isHeard = false;
-    cluster.clientClock.soon(() => (isHeard = true));
-    const writeAll = async () => {
-      for (let n = 0; n < 50_000; n++) {
-        const room = writer.write({ topic: 'orders', value: 'short' });
-        if (room !== undefined) await room;
-      }
-      return isHeard;
-    };
-    expect(await cluster.run(writeAll())).toBe(true);
-    expect(await cluster.run(writer.flush())).toMatchObject({ written: 50_000 });
-  });
-
-  it('takes the level of each send, in order', async () => {
+  it('honors a per-send acks level without reordering', async () => {
     cluster = new FakeCluster(1);
     const topic = cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -180,23 +44,7 @@ describe('a producer', () => {
     expect(topic.partitions[0]?.values()).toEqual(['0', '1', '2']);
   });
 
-  it('sends many records with one promise, which tells where they went', async () => {
-    cluster = new FakeCluster();
-    const topic = cluster.createTopic('orders', 3);
-    const hw = await cluster.connect();
-    const producer = hw.producer({ compression: 'gzip' });
-    const records = Array.from({ length: 90 }, (_, n) => ({
-      topic: 'orders',
-      partition: n % 3,
-      value: `record ${n} of the batch`,
-    }));
-    const sent = await cluster.run(producer.sendBatch(records));
-    expect(sent.count).toBe(90);
-    expect(sent.ranges.map((range) => range.count)).toEqual([30, 30, 30]);
-    expect(topic.partitions[1]?.values()).toHaveLength(30);
-  });
-
-  it('writes a topic that is created while the record waits, and says if there is none', async () => {
+  it('waits briefly for a topic to be created, then fails with UNKNOWN_TOPIC', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
     const producer = hw.producer();
@@ -208,7 +56,7 @@ describe('a producer', () => {
     expect(error).toMatchObject({ code: 'UNKNOWN_TOPIC', outcome: 'not-written' });
   });
 
-  it('refuses what is no record before anything is sent', async () => {
+  it('rejects invalid and oversized records as not-written', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 2, { 'max.message.bytes': '4096' });
     const hw = await cluster.connect();
@@ -232,7 +80,7 @@ describe('a producer', () => {
     expect(topic.partitions[0]?.values()).toEqual(['good']);
   });
 
-  it('takes records as large as the topic allows at present', async () => {
+  it('accepts larger records after max.message.bytes is raised', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 1, { 'max.message.bytes': '4096' });
     const hw = await cluster.connect();
@@ -245,19 +93,7 @@ describe('a producer', () => {
     expect((await cluster.run(producer.send(large))).offset).toBe(0n);
   });
 
-  it('without ids from the cluster fails clearly, and goes on where it asked for none', async () => {
-    cluster = new FakeCluster();
-    cluster.supportsProducerIds = false;
-    cluster.createTopic('orders');
-    const hw = await cluster.connect();
-    const error = await cluster.run(rejection(hw.producer().send({ topic: 'orders' })));
-    expect(error).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'not-written' });
-    expect(error.facts['hint']).toContain('idempotent: false');
-    const plain = hw.producer({ idempotent: false });
-    expect((await cluster.run(plain.send({ topic: 'orders', value: 'v' }))).offset).toBe(0n);
-  });
-
-  it('tells a caller who gives up what the last attempt was refused with', async () => {
+  it('includes the last broker error when a send is aborted', async () => {
     cluster = new FakeCluster();
     const partition = cluster.createTopic('orders').partitions[0];
     partition?.produceErrors.push(...Array.from({ length: 100 }, () => 'DISK_FULL' as const));
@@ -265,18 +101,18 @@ describe('a producer', () => {
     const producer = hw.producer({ closeTimeoutMs: 100 });
     const stop = new AbortController();
     const { signal } = stop;
-    const one = rejection(producer.send({ topic: 'orders' }, { signal }));
+    const item = rejection(producer.send({ topic: 'orders' }, { signal }));
     const many = rejection(producer.sendBatch([{ topic: 'orders' }], { signal }));
     await cluster.time.advance(1_000);
     stop.abort();
-    for (const sent of [one, many])
+    for (const sent of [item, many])
       expect(await cluster.run(sent, 1)).toMatchObject({
         code: 'CANCELLED',
         facts: { lastCode: 'DISK_FULL' },
       });
   });
 
-  it('gives a caller back at once when its signal aborts', async () => {
+  it('rejects an in-flight send as maybe-written as soon as its signal aborts', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     const partition = topic.partitions[0];
@@ -292,5 +128,283 @@ describe('a producer', () => {
       code: 'CANCELLED',
       outcome: 'maybe-written',
     });
+  });
+
+  it('forwards the headers of a consumed record unchanged', async () => {
+    cluster = new FakeCluster();
+    for (const topic of ['orders', 'bills']) cluster.createTopic(topic);
+    const hw = await cluster.connect();
+    const producer = hw.producer();
+    const headers: [string, string | null][] = [
+      ['trace', 'one'],
+      ['trace', 'two'],
+      ['empty', null],
+    ];
+    await cluster.run(producer.send({ topic: 'orders', value: 'v', headers }));
+    const read = await cluster.run(nextRecord(hw.reader({ topic: 'orders' })));
+    const { key, value } = read;
+    await cluster.run(producer.send({ topic: 'bills', key, value, headers: read.headers }));
+    const forwarded = await cluster.run(nextRecord(hw.reader({ topic: 'bills' })));
+    expect(forwarded.headers).toEqual(read.headers);
+    expect(forwarded.headers.map(({ key: name, value: text }) => [name, text?.toString()])).toEqual(
+      [
+        ['trace', 'one'],
+        ['trace', 'two'],
+        ['empty', undefined],
+      ],
+    );
+  });
+});
+
+describe('Producer.close', () => {
+  beforeEach(async () => {
+    ({ cluster, topic, hw } = await ordersCluster());
+  });
+
+  it('fails records waiting for an ID, metadata or memory as not-written, and ends all waits', async () => {
+    cluster.hasController = false;
+    const producer = hw.producer({ bufferBytesMax: 10_000 });
+    const writer = producer.writer();
+    const sends = [
+      producer.send({ topic: 'unheard' }),
+      producer.send({ ...record, value: Buffer.alloc(10_000) }),
+      producer.send(record),
+      producer.sendBatch([record, record]),
+    ].map(rejection);
+    const waits = [Promise.resolve(writer.write(record)), producer.ready(), producer.flush()];
+    await cluster.run(producer.close({ timeoutMs: 100 }), 200);
+    sends.push(rejection(producer.sendBatch([record])), rejection(writer.flush()));
+    for (const error of await cluster.run(Promise.all(sends), 1))
+      expect(error).toMatchObject({ code: 'CLOSED', outcome: 'not-written' });
+    await cluster.run(Promise.all(waits), 1);
+    cluster.hasController = true;
+    await cluster.time.advance(5_000);
+    expect(cluster.nextProducer).toBe(1);
+  });
+
+  it.each([
+    [['NOT_ENOUGH_REPLICAS'], 'not-written'],
+    [['ACK_TIMEOUT'], 'maybe-written'],
+  ] as const)(
+    'reports a record whose first attempt failed with %s as %s',
+    async (first, outcome) => {
+      topic.partitions[0]?.produceErrors.push(
+        ...first,
+        ...Array<'LEASE_LOST'>(20).fill('LEASE_LOST'),
+      );
+      const producer = hw.producer();
+      const sent = rejection(producer.send(record));
+      await cluster.run(producer.close({ timeoutMs: 500 }));
+      expect(await sent).toMatchObject({ code: 'CLOSED', outcome });
+      // The backoff grows, and closing does not shorten it.
+      const attempts = 21 - (topic.partitions[0]?.produceErrors.length ?? 0);
+      expect(attempts).toBeGreaterThan(3);
+      expect(attempts).toBeLessThan(15);
+    },
+  );
+
+  it('rejects new records but delivers pending ones across a failover', async () => {
+    const producer = hw.producer();
+    await cluster.run(producer.send(record));
+    cluster.hang(1);
+    const sent = producer.send(record);
+    const closed = producer.close();
+    expect(await rejection(producer.send(record))).toMatchObject({ code: 'CLOSED' });
+    await cluster.time.advance(1_000);
+    cluster.elect(topic, 0, 2);
+    await cluster.run(closed, 3_000);
+    expect(await sent).toMatchObject({ offset: 1n });
+  });
+
+  it('leaves the shared connection open when it times out', async () => {
+    for (const partition of topic.partitions) partition.isAckHeld = true;
+    const others = hw.producer({ idempotent: false }).send(record);
+    const producer = hw.producer();
+    const abandoned = rejection(producer.send(record));
+    await cluster.run(producer.close({ timeoutMs: 100 }));
+    await cluster.time.advance(10);
+    topic.partitions[0]?.releaseAcks();
+    expect(await abandoned).toMatchObject({ code: 'CLOSED', outcome: 'maybe-written' });
+    expect(await cluster.run(others)).toMatchObject({ isAcknowledged: true });
+  });
+
+  it('transmits acks=none records sent just before closing', async () => {
+    const sent = hw.producer({ acks: 'none' }).send(record);
+    await cluster.run(sent.then(() => hw.close()));
+    expect(topic.partitions[0]?.values()).toEqual(['v']);
+  });
+
+  it('leaves the shared connection open after draining acks=none records', async () => {
+    const [partition] = topic.partitions;
+    if (partition !== undefined) partition.isAckHeld = true;
+    const others = hw.producer({ idempotent: false }).send(record);
+    const producer = hw.producer({ acks: 'none' });
+    await cluster.run(producer.send(record).then(() => producer.close()));
+    partition?.releaseAcks();
+    expect(await cluster.run(others)).toMatchObject({ isAcknowledged: true });
+  });
+
+  it('waits at most closeTimeoutMs to drain acks=none records to a hung leader', async () => {
+    const producer = hw.producer({ acks: 'none', closeTimeoutMs: 2_000 });
+    await cluster.run(producer.send(record));
+    cluster.hang(1);
+    await expect(cluster.run(producer.close(), 2_500)).resolves.toBeUndefined();
+  });
+});
+
+describe('Producer when a topic is recreated', () => {
+  beforeEach(async () => {
+    ({ cluster, topic, hw } = await ordersCluster());
+  });
+
+  const record = (value: string, partition = 0) => ({ topic: 'orders', partition, value });
+
+  it('fails batched records and sends backlogged ones to the new topic', async () => {
+    const producer = hw.producer({ idempotent: false, bufferBytesMax: 25_000 });
+    await cluster.run(producer.send(record('first')));
+    for (const partition of topic.partitions) partition.isAckHeld = true;
+    const inFlight = rejection(producer.send(record('left')));
+    await cluster.time.advance(10);
+    const unsent = rejection(producer.send(record('x'.repeat(30_000))));
+    const waited = producer.send(record('waited'));
+    const { topicId, partitions } = cluster.createTopic('orders');
+    await cluster.run(producer.flush(), 100);
+    expect(await inFlight).toMatchObject({ code: 'UNKNOWN_TOPIC', outcome: 'maybe-written' });
+    expect(await unsent).toMatchObject({ code: 'UNKNOWN_TOPIC', outcome: 'not-written' });
+    expect(await waited).toMatchObject({ topicId, offset: 0n });
+    expect(partitions[0]?.values()).toEqual(['waited']);
+    expect(producer.bufferedBytes).toBe(0);
+  });
+
+  it.each([{ atomic: true }, { atomic: false }])(
+    'keeps records in order behind an earlier partition lookup: %o',
+    async (options) => {
+      const producer = hw.producer();
+      await cluster.run(producer.send(record('first')));
+      cluster.hasController = false;
+      const early = producer.send(record('early', 1));
+      await cluster.time.advance(10);
+      const { partitions } = cluster.createTopic('orders', 2);
+      await cluster.time.advance(1);
+      const later = producer.sendBatch([record('later', 1)], options);
+      cluster.hasController = true;
+      await cluster.run(Promise.all([early, later]), 2_000);
+      expect(partitions[1]?.values()).toEqual(['early', 'later']);
+    },
+  );
+});
+
+describe('Producer with unusual input', () => {
+  const invalid = { code: 'INVALID_REQUEST', outcome: 'not-written' };
+
+  afterEach(() => cluster.close());
+
+  async function setUp(options: ProducerOptions = {}): Promise<Producer> {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    return (await cluster.connect()).producer(options);
+  }
+
+  async function errorFrom(
+    opening: Promise<Producer>,
+    call: (producer: Producer) => Promise<unknown>,
+  ) {
+    const producer = await opening;
+    return cluster.run(rejection(call(producer)), 1_000);
+  }
+
+  const written = () => cluster.topics.get('orders')?.partitions[0]?.values();
+
+  it('fails a send as not-written when the partitioner throws', async () => {
+    const partitioner = (): number => {
+      throw new TypeError('oops');
+    };
+    const error = await errorFrom(setUp({ partitioner }), (producer) => producer.send(record));
+    expect(error).toMatchObject({ ...invalid, message: 'the partitioner threw: oops' });
+  });
+
+  it('orders records sent by the partitioner after those being partitioned', async () => {
+    const sent: Promise<unknown>[] = [];
+    const producer: Producer = await setUp({
+      partitioner: ({ value }) => {
+        if (value === 'a') sent.push(producer.sendBatch([{ ...record, value: 'aside' }]));
+        return 0;
+      },
+    });
+    await cluster.run(producer.send(record));
+    await cluster.run(producer.sendBatch(['a', 'b'].map((value) => ({ ...record, value }))));
+    await cluster.run(Promise.all(sent));
+    expect(written()).toEqual(['v', 'a', 'b', 'aside']);
+  });
+
+  it("keeps order and receipts when a record's getter sends another record", async () => {
+    const producer = await setUp();
+    await cluster.run(producer.send(record));
+    let reads = 0;
+    const sending = {
+      topic: 'orders',
+      get value() {
+        // The first read is for validation.
+        if (++reads === 2) void producer.send({ ...record, value: 'aside' });
+        return 'own';
+      },
+    };
+    const { offset } = await cluster.run(producer.send(sending));
+    await cluster.run(producer.flush());
+    expect(written()).toEqual(['v', 'own', 'aside']);
+    expect(offset).toBe(1n);
+  });
+
+  it.each([
+    ['a batch that is not an array', (producer) => producer.sendBatch(new Set([record]) as never)],
+    [
+      'headers that are not pairs',
+      (producer) => producer.send({ ...record, headers: [1] as never }),
+    ],
+    [
+      'a header without a value',
+      (producer) => producer.send({ ...record, headers: [{ key: 'source' }] as never }),
+    ],
+    ['headers that are null', (producer) => producer.send({ ...record, headers: null as never })],
+    ['headers in a map', (producer) => producer.send({ ...record, headers: new Map() as never })],
+    ['a barrier without a level', (producer) => producer.barrier({} as never)],
+    ['a barrier for zero replicas', (producer) => producer.barrier({ replicas: 0 })],
+    [
+      'a barrier with a NaN timeout',
+      (producer) => producer.barrier({ replicas: 1, timeoutMs: Number.NaN }),
+    ],
+    [
+      'an unknown acks level',
+      async (producer) => (await producer.send(record)).reached('al' as never),
+    ],
+  ] satisfies [string, (producer: Producer) => Promise<unknown>][])(
+    'rejects %s',
+    async (_, call) => {
+      expect(await errorFrom(setUp(), call)).toMatchObject(invalid);
+    },
+  );
+
+  it('rejects a far-future timestamp without failing neighboring records', async () => {
+    const producer = await setUp();
+    const future = { ...record, timestamp: 4e15 };
+    const failures = [rejection(producer.send(future))];
+    const sent = producer.send(record);
+    const records = [record, future, record];
+    failures.push(rejection(producer.sendBatch(records)));
+    for (const error of await cluster.run(Promise.all(failures)))
+      expect(error).toMatchObject({ code: 'INVALID_TIMESTAMP' });
+    await cluster.run(sent);
+    expect(cluster.topics.get('orders')?.partitions[0]?.values()).toEqual(['v', 'v', 'v']);
+  });
+
+  it.each([
+    { deliveryTimeoutMs: Infinity },
+    { deliveryTimeoutMs: Infinity, requestTimeoutMs: Infinity },
+    { batchBytesTarget: Infinity },
+  ])('still batches and writes with infinite limits: %o', async (options) => {
+    const producer = await setUp(options);
+    await cluster.run(Promise.all([producer.send(record), producer.send(record)]));
+    expect(written()).toEqual(['v', 'v']);
+    expect(cluster.topics.get('orders')?.partitions[0]?.batches).toHaveLength(1);
   });
 });

@@ -1,132 +1,34 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
-import { Session } from '../../../client/session.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { offset } from '../../../proto/model/offset.ts';
+import { openClient } from '../../../client/client.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { batch } from '../../broker/storage/batches.ts';
+import { collect } from '../../support/live-heap.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { numbers, readAll, withRecords, writeRecords } from '../support/records.ts';
+import { nextRecord, numbers, readAll, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
-beforeEach(() => {
-  cluster = new FakeCluster();
-});
+
 afterEach(() => cluster.close());
 
-describe('a reader', () => {
-  it('reads all partitions to what is the end, with keys, headers and offsets', async () => {
+describe('Reader', () => {
+  beforeEach(() => {
+    cluster = new FakeCluster();
+  });
+
+  it('reads all partitions to the end, with keys, headers and offsets', async () => {
     const hw = await withRecords(cluster, 90, 3);
     const records = await cluster.run(readAll(hw, { topic: 'orders', follow: false }));
     expect(records).toHaveLength(90);
-    const one = records.find((record) => record.text() === '42');
-    expect(one).toMatchObject({ topic: 'orders', partition: 1, offset: 12n, timestamp: 1_042 });
-    expect(one?.key?.toString()).toBe('k42');
-    expect(one?.header('n')?.toString()).toBe('42');
+    const sample = records.find((record) => record.text() === '42');
+    expect(sample).toMatchObject({ topic: 'orders', partition: 1, offset: 12n, timestamp: 1_042 });
+    expect(sample?.key?.toString()).toBe('k42');
+    expect(sample?.header('n')?.toString()).toBe('42');
   });
 
-  it('asks each leader once where a topic begins and ends, however many partitions it has', async () => {
-    const hw = await withRecords(cluster, 600, 60);
-    const records = await cluster.run(readAll(hw, { topic: 'orders', follow: false }));
-    expect(records).toHaveLength(600);
-    expect([...cluster.brokers.values()].map(({ offsetCalls }) => offsetCalls)).toEqual([1, 1, 1]);
-  });
-
-  it('begins and ends where it is told, also inside a batch', async () => {
-    const hw = await withRecords(cluster, 50);
-    const read = async (options: Partial<ReaderOptions>) =>
-      (
-        await cluster.run(readAll(hw, { topic: 'orders', partition: 0, to: 'latest', ...options }))
-      ).map((record) => record.text());
-    expect(await read({ from: { offset: 13n }, to: { offset: 27n } })).toEqual(numbers(13, 27));
-    expect(await read({ from: { last: 4 } })).toEqual(numbers(46, 50));
-    expect(await read({ from: { last: 400 } })).toEqual(numbers(0, 50));
-    expect(await read({ from: 'latest' })).toEqual([]);
-    expect(await read({ from: { timestamp: 1_030 } })).toEqual(numbers(30, 50));
-    expect(await read({ from: { timestamp: 1_034 } })).toEqual(numbers(34, 50));
-    expect(await read({ from: { timestamp: 99_999 } })).toEqual([]);
-  });
-
-  it('waits for no offset that is not written yet, unless it follows', async () => {
-    const hw = await withRecords(cluster, 20, 2);
-    const read = (to: bigint) =>
-      readAll(hw, { topic: 'orders', follow: false, to: { offset: to } });
-    expect(await cluster.run(read(4n))).toHaveLength(8);
-    expect(await cluster.run(read(1_000n))).toHaveLength(20);
-  });
-
-  it('ends behind what its session wrote, unless it may read anything', async () => {
-    const hw = await withRecords(cluster, 20);
-    const [partition] = cluster.topics.get('orders')?.partitions ?? [];
-    if (partition !== undefined) partition.watermark = offset(10);
-    const options = { topic: 'orders', follow: false } as const;
-    expect(await cluster.run(readAll(hw, options))).toHaveLength(20);
-    expect(await cluster.run(readAll(hw, { ...options, level: 'any' }))).toHaveLength(10);
-    expect(await cluster.run(readAll(hw, { ...options, session: new Session() }))).toHaveLength(10);
-  });
-
-  it('ends where nothing is left of what it should read', async () => {
-    const hw = await withRecords(cluster, 20);
-    const [partition] = cluster.topics.get('orders')?.partitions ?? [];
-    if (partition !== undefined) partition.start = offset(20);
-    const options = { topic: 'orders', follow: false, onOutOfRange: 'earliest' } as const;
-    const records = readAll(hw, { ...options, from: { offset: 3n } });
-    expect(await cluster.run(records, 10_000)).toEqual([]);
-  });
-
-  it('asks the leader for what a replica nearby does not keep any more', async () => {
-    const hw = await withRecords(cluster, 20);
-    const [partition] = cluster.topics.get('orders')?.partitions ?? [];
-    partition?.starts.set(nodeId(2), offset(10));
-    for (const onOutOfRange of ['fail', 'earliest'] as const) {
-      const near = { readFrom: 'nearest', rack: 'rack-2', onOutOfRange } as const;
-      const records = readAll(hw, { topic: 'orders', follow: false, ...near });
-      expect(await cluster.run(records, 10_000)).toHaveLength(20);
-    }
-    // Where nobody else may be asked, what that replica has is all there is.
-    const there = { readFrom: 2, follow: false, onOutOfRange: 'earliest' } as const;
-    const records = readAll(hw, { topic: 'orders', ...there });
-    expect(await cluster.run(records, 10_000)).toHaveLength(10);
-  });
-
-  it('says what is wrong with its start', async () => {
-    const hw = await withRecords(cluster, 10);
-    const wrong: readonly Partial<ReaderOptions>[] = [
-      { from: { offset: 11n } },
-      { partition: 9 },
-      { topic: 'nothing' },
-      { from: { offset: -1n } },
-    ];
-    const codes = [];
-    for (const options of wrong) {
-      const read = readAll(hw, { topic: 'orders', ...options });
-      codes.push((await cluster.run(rejection(read))).code);
-    }
-    expect(codes).toEqual([
-      'OFFSET_OUT_OF_RANGE',
-      'UNKNOWN_PARTITION',
-      'UNKNOWN_TOPIC',
-      'INVALID_REQUEST',
-    ]);
-  });
-
-  it('does not go on in a topic that was made again at a place that was found in the one before', async () => {
-    const hw = await withRecords(cluster, 10);
-    const before = cluster.topics.get('orders');
-    if (before !== undefined) cluster.elect(before, 0, 2);
-    await writeRecords({ cluster, hw }, 10, 20);
-    const last = (await cluster.run(readAll(hw, { topic: 'orders', follow: false }))).at(-1);
-    cluster.topics.delete('orders');
-    cluster.createTopic('orders');
-    await cluster.time.advance(10);
-    await writeRecords({ cluster, hw }, 0, 30);
-    const from = { offset: (last?.offset ?? 0n) + 1n, leaderEpoch: last?.leaderEpoch ?? 0 };
-    const error = await cluster.run(
-      rejection(readAll(hw, { topic: 'orders', from, follow: false })),
-    );
-    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '0' } });
-  });
-
-  it('follows, and says when it has caught up', async () => {
+  it('follows new records and reports when it has caught up', async () => {
     const hw = await withRecords(cluster, 10);
     const reader = hw.reader({ topic: 'orders' });
     const texts: string[] = [];
@@ -141,7 +43,7 @@ describe('a reader', () => {
     expect(texts).toEqual(numbers(0, 20));
   });
 
-  it('gives batches, whose records are those that were asked for', async () => {
+  it("limits each batch's records to the requested range", async () => {
     const hw = await withRecords(cluster, 30);
     const batches: string[][] = [];
     await cluster.run(
@@ -153,43 +55,279 @@ describe('a reader', () => {
     );
     expect(batches).toEqual([numbers(15, 20), numbers(20, 30)]);
   });
+});
 
-  it('that stops reading holds no more than its bound', async () => {
-    cluster.createTopic('orders', 1);
+describe('Reader shutdown', () => {
+  async function setUp(records = 0) {
+    cluster = new FakeCluster();
+    const topic = cluster.createTopic('orders');
     const hw = await cluster.connect();
     const producer = hw.producer();
-    const batchBytes = 10_000;
-    for (let n = 0; n < 100; n++) {
-      await cluster.run(producer.send({ topic: 'orders', value: Buffer.alloc(batchBytes) }));
+    for (let at = 0; at < records; at++)
+      await cluster.run(producer.send({ topic: 'orders', value: String(at) }));
+    return { hw, partition: topic.partitions[0] };
+  }
+
+  it('ends a pending next() as soon as return() is called', async () => {
+    const { hw } = await setUp();
+    for (const each of ['records', 'batches'] as const) {
+      const reader = hw.reader({ topic: 'orders' });
+      const iterator: AsyncIterator<unknown> =
+        each === 'records' ? reader[Symbol.asyncIterator]() : reader.batches();
+      const pending = iterator.next();
+      await cluster.time.advance(1_000);
+      await cluster.run(Promise.resolve(iterator.return?.()), 100);
+      expect(await cluster.run(pending, 100)).toEqual({ value: undefined, done: true });
     }
-    const prefetchBytesMax = 100_000;
-    const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
-    const iterator = reader[Symbol.asyncIterator]();
-    await cluster.run(iterator.next());
-    await cluster.time.advance(5_000);
-    expect(reader.bufferedBytes).toBeGreaterThan(prefetchBytesMax / 4);
-    expect(reader.bufferedBytes).toBeLessThan(prefetchBytesMax + 2 * batchBytes);
-    for (let n = 1; n < 100; n++) await cluster.run(iterator.next());
-    await cluster.time.advance(100);
-    expect(reader.bufferedBytes).toBeLessThan(2 * batchBytes);
   });
 
-  it('gives a broker its share of the bound, though the others have answered first', async () => {
-    cluster.createTopic('orders', 3);
+  it('stops fetching when throw() is called during a pending next()', async () => {
+    const { hw, partition } = await setUp();
+    const batches = hw.reader({ topic: 'orders' }).batches();
+    const pending = batches.next();
+    await cluster.time.advance(1_000);
+    const failure = rejection(batches.throw(new HighwaterError('INTERNAL', 'no room')));
+    expect((await cluster.run(failure, 100)).message).toBe('no room');
+    expect(await cluster.run(pending, 100)).toEqual({ value: undefined, done: true });
+    await cluster.time.advance(1_000);
+    expect(partition?.watchers.size).toBe(0);
+  });
+
+  it('closes the reader when return() is called before the first next()', async () => {
+    const { hw, partition } = await setUp(1);
+    const reader = hw.reader({ topic: 'orders' });
+    await reader.batches().return(undefined);
+    const again = reader[Symbol.asyncIterator]().next();
+    expect(await cluster.run(again, 1_000)).toEqual({ value: undefined, done: true });
+    await cluster.time.advance(1_000);
+    expect(partition?.watchers.size).toBe(0);
+  });
+
+  it('ends the loop without fetching when closed during startup', async () => {
+    const { hw, partition } = await setUp(10);
+    const reader = hw.reader({ topic: 'orders', from: { offset: 0n } });
+    const pending = reader[Symbol.asyncIterator]().next();
+    await reader.close();
+    expect(await cluster.run(pending, 1_000)).toEqual({ value: undefined, done: true });
+    await cluster.time.advance(1_000);
+    expect(partition?.watchers.size).toBe(0);
+  });
+
+  it('stops fetching and throws CANCELLED when the signal aborts', async () => {
+    const { hw, partition } = await setUp(10);
+    const stop = new AbortController();
+    const reader = hw.reader({ topic: 'orders', signal: stop.signal });
+    const iterator = reader[Symbol.asyncIterator]();
+    await cluster.run(iterator.next());
+    await cluster.time.advance(1_000);
+    stop.abort();
+    await cluster.time.advance(1_000);
+    expect(partition?.watchers.size).toBe(0);
+    expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
+  });
+
+  it('throws CANCELLED for an aborted bounded read that was fully buffered', async () => {
+    const { hw } = await setUp(10);
+    const stop = new AbortController();
+    const reader = hw.reader({ topic: 'orders', to: 'latest', signal: stop.signal });
+    const iterator = reader[Symbol.asyncIterator]();
+    await cluster.run(iterator.next());
+    await cluster.time.advance(1_000);
+    stop.abort();
+    expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
+  });
+
+  it('lets an aborted reader be garbage collected even if no loop finishes', async () => {
+    const { hw } = await setUp(1);
+    const stop = new AbortController();
+    const readerWith = (signal: AbortSignal) => new WeakRef(hw.reader({ topic: 'orders', signal }));
+    const readers = [AbortSignal.abort(), stop.signal, stop.signal].map(readerWith);
+    // A separate function, so that this scope does not retain the iterator.
+    const readOnce = async () => void (await readers[2]?.deref()?.batches().next());
+    await cluster.run(readOnce());
+    stop.abort();
+    await cluster.time.advance(1_000);
+    // The fake broker keeps ended streams, whose error stacks reference the reader.
+    for (const broker of cluster.brokers.values())
+      broker.endFetches(new HighwaterError('CLOSED', 'forgotten'));
+    // A dereferenced WeakRef keeps its target alive until the end of the tick.
+    await setImmediate();
+    collect();
+    expect(readers.map((reader) => reader.deref() !== undefined)).toEqual([false, false, false]);
+  });
+
+  it('throws the abort reason if the signal was already aborted', async () => {
+    const { hw } = await setUp(1);
+    const reader = hw.reader({ topic: 'orders', signal: AbortSignal.abort('the reason') });
+    const pending = rejection(reader[Symbol.asyncIterator]().next());
+    expect(await cluster.run(pending)).toMatchObject({ code: 'CANCELLED', cause: 'the reason' });
+  });
+
+  it('rejects caughtUp() on abort even if no loop is running', async () => {
+    const { hw } = await setUp(10);
+    const stop = new AbortController();
+    const waiting = rejection(hw.reader({ topic: 'orders', signal: stop.signal }).caughtUp());
+    stop.abort();
+    expect(await cluster.run(waiting, 1_000)).toMatchObject({ code: 'CANCELLED' });
+  });
+
+  it('discards the rest of the current batch on close or abort', async () => {
+    const { hw } = await setUp();
+    const records = ['0', '1', '2'].map((value) => ({ topic: 'orders', value }));
+    await cluster.run(hw.producer().sendBatch(records, { atomic: true }));
+    const stop = new AbortController();
+    const aborted = hw.reader({ topic: 'orders', signal: stop.signal })[Symbol.asyncIterator]();
+    await cluster.run(aborted.next());
+    stop.abort();
+    expect(await cluster.run(rejection(aborted.next()))).toMatchObject({ code: 'CANCELLED' });
+    const reader = hw.reader({ topic: 'orders' });
+    const closed = reader[Symbol.asyncIterator]();
+    await cluster.run(closed.next());
+    await reader.close();
+    expect(await cluster.run(closed.next())).toEqual({ value: undefined, done: true });
+  });
+
+  it('throws the abort reason when aborted during startup', async () => {
+    const { hw } = await setUp();
+    cluster.hang(1);
+    const stop = new AbortController();
+    const reader = hw.reader({ topic: 'orders', from: 'latest', signal: stop.signal });
+    const pending = rejection(reader[Symbol.asyncIterator]().next());
+    await cluster.time.advance(100);
+    stop.abort('the reason');
+    expect(await cluster.run(pending)).toMatchObject({ code: 'CANCELLED', cause: 'the reason' });
+  });
+
+  it('stops fetching after an undecodable record', async () => {
+    const { hw, partition } = await setUp();
+    partition?.append(batch({ baseOffset: 0 }));
+    const iterator = hw.reader({ topic: 'orders' })[Symbol.asyncIterator]();
+    const error = await cluster.run(rejection(iterator.next()));
+    expect(error.code).toBe('INVALID_RECORD');
+    await cluster.time.advance(1_000);
+    expect(partition?.watchers.size).toBe(0);
+  });
+
+  it('stops fetching after a fatal error, before the loop reaches it', async () => {
+    cluster = new FakeCluster();
+    const topic = cluster.createTopic('orders', 2);
     const hw = await cluster.connect();
     const producer = hw.producer();
-    const record = { topic: 'orders', partition: 1, value: Buffer.alloc(1_000) };
-    for (let n = 0; n < 40; n++) await cluster.run(producer.send(record));
-    cluster.latencyMs = 10;
-    cluster.hang(2);
-    const prefetchBytesMax = 100_000;
-    const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
-    const first = reader[Symbol.asyncIterator]().next();
-    await cluster.time.advance(200);
-    cluster.unhang(2);
-    await cluster.run(first);
-    // No further credit can have brought anything by then.
-    await cluster.time.advance(cluster.latencyMs);
-    expect(reader.bufferedBytes).toBeGreaterThan(prefetchBytesMax / 4);
+    for (const partition of [0, 1])
+      await cluster.run(producer.send({ topic: 'orders', partition, value: String(partition) }));
+    const iterator = hw.reader({ topic: 'orders' })[Symbol.asyncIterator]();
+    await cluster.run(iterator.next());
+    await cluster.time.advance(1_000);
+    cluster.elect(topic, 1, 3, 1);
+    await cluster.time.advance(2_000);
+    expect(topic.partitions.map(({ watchers }) => watchers.size)).toEqual([0, 0]);
+    await cluster.run(iterator.next());
+    const error = await cluster.run(rejection(iterator.next()));
+    expect(error.code).toBe('POSITION_LOST');
+  });
+
+  it('leaves no timer that would keep the process alive', async () => {
+    await setUp(1);
+    const runtime = cluster.clientRuntime();
+    const baseClock = runtime.clock;
+    let fired = 0;
+    const clock: Clock = {
+      now: () => baseClock.now(),
+      wall: () => baseClock.wall(),
+      soon: (then) => baseClock.soon(then),
+      after: (ms, then) =>
+        baseClock.after(ms, () => {
+          fired++;
+          then();
+        }),
+    };
+    const hw = await cluster.run(openClient({ ...runtime, clock }, { brokers: cluster.addresses }));
+    const reader = hw.reader({ topic: 'orders' });
+    const records = reader[Symbol.asyncIterator]();
+    await cluster.run(records.next());
+    await cluster.run(hw.close());
+    expect(await cluster.run(records.next())).toMatchObject({ done: true });
+    fired = 0;
+    await cluster.time.advance(1_000);
+    expect(fired).toBe(0);
+  });
+});
+
+describe('Reader iteration', () => {
+  /** Two batches of three records each. */
+  async function setUp() {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    const hw = await cluster.connect();
+    const producer = hw.producer();
+    for (const values of [
+      ['0', '1', '2'],
+      ['3', '4', '5'],
+    ]) {
+      const records = values.map((value) => ({ topic: 'orders', value }));
+      await cluster.run(producer.sendBatch(records, { atomic: true }));
+    }
+    return hw;
+  }
+
+  it('resolves concurrent next() calls in order without skipping records', async () => {
+    const hw = await setUp();
+    const iterator = hw.reader({ topic: 'orders', follow: false })[Symbol.asyncIterator]();
+    const pending = Array.from({ length: 8 }, () => iterator.next());
+    const results = await cluster.run(Promise.all(pending));
+    const texts = results.map(({ value, done }) => (done === true ? 'done' : value.text()));
+    expect(texts).toEqual(['0', '1', '2', '3', '4', '5', 'done', 'done']);
+  });
+
+  it('rejects a second loop without disturbing the first', async () => {
+    const hw = await setUp();
+    const reader = hw.reader({ topic: 'orders', follow: false });
+    const first = reader[Symbol.asyncIterator]();
+    expect((await cluster.run(nextRecord(first))).text()).toBe('0');
+    const second = reader.batches();
+    expect(await cluster.run(rejection(second.next()))).toMatchObject({ code: 'INVALID_REQUEST' });
+    expect((await cluster.run(nextRecord(first))).text()).toBe('1');
+  });
+
+  it('rejects caughtUp() with the error that ended the reader', async () => {
+    const hw = await setUp();
+    const lost = hw.reader({ topic: 'nowhere' });
+    const noTopic = rejection(lost.caughtUp());
+    const noRecords = rejection(lost[Symbol.asyncIterator]().next());
+    expect(await cluster.run(noTopic)).toMatchObject({ code: 'UNKNOWN_TOPIC' });
+    expect(await cluster.run(noRecords)).toMatchObject({ code: 'UNKNOWN_TOPIC' });
+    const closed = hw.reader({ topic: 'orders' });
+    const early = rejection(closed.caughtUp());
+    await closed.close();
+    expect(await cluster.run(early)).toMatchObject({ code: 'CLOSED' });
+    expect(await cluster.run(rejection(closed.caughtUp()))).toMatchObject({ code: 'CLOSED' });
+  });
+
+  it('is caught up after a bounded read that includes an empty partition', async () => {
+    const hw = await setUp();
+    const topic = cluster.topics.get('orders');
+    if (topic !== undefined) cluster.grow(topic, 2);
+    await cluster.time.advance(10);
+    const reader = hw.reader({ topic: 'orders', follow: false });
+    const records = reader[Symbol.asyncIterator]();
+    while ((await cluster.run(records.next())).done !== true);
+    expect(reader.isCaughtUp).toBe(true);
+    await cluster.run(reader.caughtUp());
+  });
+
+  it('applies onOutOfRange when a bounded read starts beyond the end', async () => {
+    const hw = await setUp();
+    const read = async (onOutOfRange: 'fail' | 'earliest' | 'latest'): Promise<string[]> => {
+      const texts: string[] = [];
+      const from = { offset: 99n };
+      for await (const record of hw.reader({ topic: 'orders', from, follow: false, onOutOfRange }))
+        texts.push(record.text());
+      return texts;
+    };
+    expect(await cluster.run(rejection(read('fail')))).toMatchObject({
+      code: 'OFFSET_OUT_OF_RANGE',
+    });
+    expect(await cluster.run(read('earliest'))).toEqual(['0', '1', '2', '3', '4', '5']);
+    expect(await cluster.run(read('latest'))).toEqual([]);
   });
 });

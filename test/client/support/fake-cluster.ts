@@ -312,7 +312,7 @@ export class FakeCluster {
 }
 
 /** Serves the public gRPC services from the cluster's shared state. */
-export class FakeBroker {
+class FakeBroker {
   readonly id: NodeId;
   readonly clock: Clock;
   /** Produce requests received. */
@@ -506,11 +506,7 @@ export class FakeBroker {
         const rules = { maxBatchBytes, nowMs: this.clock.wall() };
         const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
         if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
-        const {
-          base,
-          last,
-          isDuplicate: isDuplicate,
-        } = partition.append(bytes, write.expectedOffset);
+        const { base, last, isDuplicate } = partition.append(bytes, write.expectedOffset);
         const epoch = partition.epoch;
         const acknowledge = (): void =>
           respond({
@@ -577,7 +573,7 @@ export class FakeBroker {
 }
 
 /** A group coordinator that assigns all partitions to each joining member and never expires it. */
-export function registerGroupService(server: RpcServer, cluster: FakeCluster, id: number): void {
+function registerGroupService(server: RpcServer, cluster: FakeCluster, id: number): void {
   server.unary(groupService.findCoordinator, async () => ({
     nodeId: nodeId(cluster.coordinator),
     host: `b${cluster.coordinator}`,
@@ -658,7 +654,7 @@ export function registerGroupService(server: RpcServer, cluster: FakeCluster, id
 }
 
 /** Serves the events recorded so far, without following new ones. */
-export function registerEventService(server: RpcServer, cluster: FakeCluster): void {
+function registerEventService(server: RpcServer, cluster: FakeCluster): void {
   server.stream(adminService.watchEvents, (stream) => ({
     onMessage: ({ fromSequence }) => {
       if (!cluster.hasController)
@@ -673,7 +669,7 @@ export function registerEventService(server: RpcServer, cluster: FakeCluster): v
 }
 
 /** Node 1 stays the active controller despite transfers, and voter changes never complete. */
-export function registerQuorumService(server: RpcServer, cluster: FakeCluster): void {
+function registerQuorumService(server: RpcServer, cluster: FakeCluster): void {
   server.unary(adminService.describeCluster, async () => ({
     ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
     controller: nodeId(1),

@@ -10,7 +10,7 @@ it('who connects is told that controllers are missing, not that no broker is the
   cluster.node(2)?.start();
   await expect(refusal()).rejects.toMatchObject({
     code: 'CONTROLLER_NOT_AVAILABLE',
-    message: expect.stringContaining('answered, but') as string,
+    message: expect.stringContaining('responded, but') as string,
     retriable: true,
     outcome: 'not-written',
   });

@@ -65,7 +65,7 @@ it.each([4n, 5n])(
     await expect(read({ from: { offset, leaderEpoch: 1 } })).rejects.toMatchObject({
       code: 'POSITION_LOST',
       message:
-        't/0: The log was truncated and no longer contains this position. The histories part at offset 2.',
+        't/0: The log was truncated and no longer contains this position. The log diverged at offset 2.',
       facts: { topic: 't', partition: '0', divergedAt: '2' },
     });
     expect(await read({ from: { offset: 2n, leaderEpoch: 1 } })).toBe(0);

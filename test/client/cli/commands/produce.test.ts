@@ -35,7 +35,9 @@ describe('highwater produce', () => {
       'copy --format ndjson',
       lines,
     );
-    expect(err).toMatch(/^1 records were written.*\n.*: line 3: copy has partitions 0 to 1/);
+    expect(err).toMatch(
+      /^1 records were written.*\n.*: line 3: topic "copy" has partitions 0 to 1/,
+    );
     expect(code).toBe(1);
   });
 

@@ -2,287 +2,311 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { QueueWorld } from './queue-world.ts';
+import { QueueHarness } from './queue-harness.ts';
 
-const refusal = (code: ConstructorParameters<typeof HighwaterError>[0]) =>
-  new HighwaterError(code, code);
-
-function world(deadlineMs?: number): QueueWorld {
-  return new QueueWorld(new PartitionQueue<number[]>(true), deadlineMs);
+function createHarness(deadlineMs?: number): QueueHarness {
+  return new QueueHarness(new PartitionQueue<number[]>(true), deadlineMs);
 }
 
-describe('the batches of one partition', () => {
-  it('are at most five in flight', () => {
-    const one = world();
-    for (let index = 0; index < 8; index++) one.append(1);
-    one.pump();
-    expect(one.requests).toHaveLength(5);
-    one.handle();
-    one.answer();
-    one.pump();
-    expect(one.requests).toHaveLength(5);
+const brokerError = (code: ConstructorParameters<typeof HighwaterError>[0]) =>
+  new HighwaterError(code, code);
+
+describe('PartitionQueue', () => {
+  const notLeader = new HighwaterError('NOT_LEADER', 'not here');
+
+  it('keeps at most five batches in flight', () => {
+    const harness = createHarness();
+    for (let index = 0; index < 8; index++) harness.append(1);
+    harness.pump();
+    expect(harness.requests).toHaveLength(5);
+    harness.handle();
+    harness.respond();
+    harness.pump();
+    expect(harness.requests).toHaveLength(5);
   });
 
-  it('tell how many bytes may leave: of all five, up to what was asked for', () => {
-    const one = world();
-    for (let index = 0; index < 8; index++) one.append(1);
-    const { byteLength } = one.queue.batches()[0] ?? { byteLength: 0 };
+  it('counts ready bytes within the in-flight window, up to the requested amount', () => {
+    const harness = createHarness();
+    for (let index = 0; index < 8; index++) harness.append(1);
+    const { byteLength } = harness.queue.batches()[0] ?? { byteLength: 0 };
     expect(byteLength).toBeGreaterThan(0);
-    expect(one.queue.bytesReady(0, Number.POSITIVE_INFINITY)).toBe(5 * byteLength);
-    expect(one.queue.bytesReady(0, byteLength + 1)).toBe(2 * byteLength);
-    one.pump();
-    expect(one.queue.bytesReady(0, Number.POSITIVE_INFINITY)).toBe(0);
+    expect(harness.queue.bytesReady(0, Number.POSITIVE_INFINITY)).toBe(5 * byteLength);
+    expect(harness.queue.bytesReady(0, byteLength + 1)).toBe(2 * byteLength);
+    harness.pump();
+    expect(harness.queue.bytesReady(0, Number.POSITIVE_INFINITY)).toBe(0);
   });
 
-  it('keep their order when the first of five is refused for a while', () => {
-    const one = world();
-    for (let index = 0; index < 5; index++) one.append(2);
-    one.pump();
-    one.handle(refusal('NOT_ENOUGH_REPLICAS'));
-    one.finish();
-    expect(one.log.values).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-    expect([...one.told.values()].every((told) => told === 'written')).toBe(true);
+  it('preserves order when the first of five batches is retried', () => {
+    const harness = createHarness();
+    for (let index = 0; index < 5; index++) harness.append(2);
+    harness.pump();
+    harness.handle(brokerError('NOT_ENOUGH_REPLICAS'));
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
   });
 
   it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
-    'are sent again when a broker that has not caught up answers %s',
+    'retries %s from a broker with outdated metadata',
     (code) => {
-      const one = world();
-      one.append(2);
-      one.pump();
-      one.handle(refusal(code));
-      one.finish();
-      expect(one.log.values).toEqual([0, 1]);
-      expect([...one.told.values()].every((told) => told === 'written')).toBe(true);
+      const harness = createHarness();
+      harness.append(2);
+      harness.pump();
+      harness.handle(brokerError(code));
+      harness.finish();
+      expect(harness.log.values).toEqual([0, 1]);
+      expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
     },
   );
 
-  it('are written once when the answers are lost', () => {
-    const one = world();
-    for (let index = 0; index < 5; index++) one.append(1);
-    one.pump();
-    for (let index = 0; index < 5; index++) one.handle();
-    one.disconnect(false);
-    one.finish();
-    expect(one.log.values).toEqual([0, 1, 2, 3, 4]);
-    expect([...one.told.values()].every((told) => told === 'written')).toBe(true);
+  it('writes each batch once when responses are lost', () => {
+    const harness = createHarness();
+    for (let index = 0; index < 5; index++) harness.append(1);
+    harness.pump();
+    for (let index = 0; index < 5; index++) harness.handle();
+    harness.disconnect(false);
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 1, 2, 3, 4]);
+    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
   });
 
-  it('are not reported as missing when the log has them and has forgotten where', () => {
-    const one = world();
-    one.append(1);
-    one.pump();
-    one.handle(refusal('DUPLICATE_SEQUENCE'));
-    one.answer();
-    expect(one.told.get(0)).toBe('maybe-written');
+  it('reports DUPLICATE_SEQUENCE as maybe-written', () => {
+    const harness = createHarness();
+    harness.append(1);
+    harness.pump();
+    harness.handle(brokerError('DUPLICATE_SEQUENCE'));
+    harness.respond();
+    expect(harness.outcomes.get(0)).toBe('maybe-written');
   });
 
-  it('that were lost with their leader fail as maybe written where that is so; the rest goes on', () => {
-    const one = world();
-    one.append(1);
-    one.pump();
-    one.handle();
-    one.answer();
-    one.append(1);
-    one.append(1);
-    one.pump();
-    one.handle();
-    one.disconnect(false);
-    one.log.lose(2);
-    one.append(1);
-    one.finish();
-    // 0 was acknowledged and is lost; 1 and 2 may have been written before the loss; 3 was never sent.
-    expect([...one.told]).toEqual([
+  it('fails uncertain batches as maybe-written after data loss and continues with the rest', () => {
+    const harness = createHarness();
+    harness.append(1);
+    harness.pump();
+    harness.handle();
+    harness.respond();
+    harness.append(1);
+    harness.append(1);
+    harness.pump();
+    harness.handle();
+    harness.disconnect(false);
+    harness.log.lose(2);
+    harness.append(1);
+    harness.finish();
+    // 0 was acknowledged and is lost; 1 and 2 may have been written before the loss; 3 was never
+    // sent.
+    expect([...harness.outcomes]).toEqual([
       [0, 'written'],
       [1, 'maybe-written'],
       [2, 'maybe-written'],
       [3, 'written'],
     ]);
-    expect(one.log.values).toEqual([3]);
+    expect(harness.log.values).toEqual([3]);
   });
 
-  it('go on under another epoch behind one that was certainly refused for good', () => {
-    const one = world();
-    for (let index = 0; index < 3; index++) one.append(1);
-    one.pump();
-    one.handle(refusal('RECORD_TOO_LARGE'));
-    one.finish();
-    expect(one.told.get(0)).toBe('not-written');
-    expect(one.log.values).toEqual([1, 2]);
-    expect(one.queue.sequence.identity?.producerEpoch).toBeGreaterThan(0);
+  it('bumps the producer epoch after a batch is rejected for good', () => {
+    const harness = createHarness();
+    for (let index = 0; index < 3; index++) harness.append(1);
+    harness.pump();
+    harness.handle(brokerError('RECORD_TOO_LARGE'));
+    harness.finish();
+    expect(harness.outcomes.get(0)).toBe('not-written');
+    expect(harness.log.values).toEqual([1, 2]);
+    expect(harness.queue.sequence.identity?.producerEpoch).toBeGreaterThan(0);
   });
 
-  it('that became too large are halved until they fit, and what follows keeps its sequence', () => {
-    const one = world();
-    one.append(5, 'all', false);
-    one.pump();
-    one.append(2);
-    one.pump();
-    one.handle(refusal('RECORD_TOO_LARGE'));
-    one.handle();
-    one.answer();
-    one.answer();
-    one.pump();
-    expect(one.requests.map(({ batch }) => batch.recordCount)).toEqual([3, 2, 2]);
-    one.handle(refusal('RECORD_TOO_LARGE'));
-    one.finish();
-    expect(one.log.values).toEqual([0, 1, 2, 3, 4, 5, 6]);
-    expect([...one.told.values()].every((told) => told === 'written')).toBe(true);
-    expect(one.queue.sequence.identity?.producerEpoch).toBe(0);
+  it('splits an oversized batch until it fits, without bumping the epoch', () => {
+    const harness = createHarness();
+    harness.append(5, 'all', false);
+    harness.pump();
+    harness.append(2);
+    harness.pump();
+    harness.handle(brokerError('RECORD_TOO_LARGE'));
+    harness.handle();
+    harness.respond();
+    harness.respond();
+    harness.pump();
+    expect(harness.requests.map(({ batch }) => batch.recordCount)).toEqual([3, 2, 2]);
+    harness.handle(brokerError('RECORD_TOO_LARGE'));
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 1, 2, 3, 4, 5, 6]);
+    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
+    expect(harness.queue.sequence.identity?.producerEpoch).toBe(0);
   });
 
-  it('that became too large and may be written are not halved', () => {
-    const one = world();
-    one.append(2, 'all', false);
-    one.pump();
-    one.disconnect(true);
-    one.pump();
-    one.handle(refusal('RECORD_TOO_LARGE'));
-    one.answer();
-    expect([...one.told.values()]).toEqual(['maybe-written', 'maybe-written']);
-    expect(one.queue.isEmpty).toBe(true);
+  it('does not split a batch that may have been written', () => {
+    const harness = createHarness();
+    harness.append(2, 'all', false);
+    harness.pump();
+    harness.disconnect(true);
+    harness.pump();
+    harness.handle(brokerError('RECORD_TOO_LARGE'));
+    harness.respond();
+    expect([...harness.outcomes.values()]).toEqual(['maybe-written', 'maybe-written']);
+    expect(harness.queue.isEmpty).toBe(true);
   });
 
-  it('fail as not written at the deadline only if no attempt was under way', () => {
-    const one = world(100);
-    one.append(1);
-    one.expire(99);
-    expect(one.told.size).toBe(0);
-    one.expire(1);
-    expect(one.told.get(0)).toBe('not-written');
-    one.append(1);
-    one.pump();
-    one.expire(100);
-    expect(one.told.get(1)).toBe('maybe-written');
+  it('expires a batch as not-written only if no attempt is in flight', () => {
+    const harness = createHarness(100);
+    harness.append(1);
+    harness.expire(99);
+    expect(harness.outcomes.size).toBe(0);
+    harness.expire(1);
+    expect(harness.outcomes.get(0)).toBe('not-written');
+    harness.append(1);
+    harness.pump();
+    harness.expire(100);
+    expect(harness.outcomes.get(1)).toBe('maybe-written');
   });
 
-  it('are not sent again under another sequence once their deadline was told', () => {
-    const one = world(100);
-    one.append(1);
-    one.expire(50);
-    one.append(1);
-    one.append(1);
-    one.pump();
-    one.handle(refusal('NOT_ENOUGH_REPLICAS'));
-    one.handle();
-    one.handle();
-    one.answer();
-    one.answer();
-    // 0 and 1 were refused, 2 is not answered yet: the sequence of all three is given up with 0.
-    one.expire(100);
-    expect([one.told.get(0), one.told.get(1)]).toEqual(['not-written', 'not-written']);
-    one.finish();
-    expect(one.log.values).not.toContain(1);
+  it('does not resend an expired batch under a new sequence', () => {
+    const harness = createHarness(100);
+    harness.append(1);
+    harness.expire(50);
+    harness.append(1);
+    harness.append(1);
+    harness.pump();
+    harness.handle(brokerError('NOT_ENOUGH_REPLICAS'));
+    harness.handle();
+    harness.handle();
+    harness.respond();
+    harness.respond();
+    // 0 and 1 were rejected and 2 is in flight. Expiring 0 abandons the sequence of all three.
+    harness.expire(100);
+    expect([harness.outcomes.get(0), harness.outcomes.get(1)]).toEqual([
+      'not-written',
+      'not-written',
+    ]);
+    harness.finish();
+    expect(harness.log.values).not.toContain(1);
   });
 
-  it('go on after a sequence was given up while one that may be written was in flight', () => {
-    const one = world(100);
-    one.append(1);
-    one.append(1);
-    one.pump();
-    one.handle(refusal('LEADERSHIP_LOST'));
-    one.handle(refusal('NOT_LEADER'));
-    one.answer();
-    one.answer();
-    one.pump(1);
-    one.expire(100);
-    one.append(1);
-    one.append(1);
-    one.finish();
-    expect(one.log.values).toEqual([0, 2, 3]);
+  it('continues after an epoch bump while an uncertain batch is in flight', () => {
+    const harness = createHarness(100);
+    harness.append(1);
+    harness.append(1);
+    harness.pump();
+    harness.handle(brokerError('LEADERSHIP_LOST'));
+    harness.handle(brokerError('NOT_LEADER'));
+    harness.respond();
+    harness.respond();
+    harness.pump(1);
+    harness.expire(100);
+    harness.append(1);
+    harness.append(1);
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 2, 3]);
   });
 
-  it('wait for a pause after a refusal, and not when the leader has changed', () => {
-    const one = world();
-    one.append(1);
-    const batch = one.queue.next(0);
+  it('backs off after a rejection until the leader changes', () => {
+    const harness = createHarness();
+    harness.append(1);
+    const batch = harness.queue.next(0);
     if (batch === undefined) throw new Error('there is one to send');
-    one.queue.send(batch);
-    one.queue.reject(batch, refusal('NOT_LEADER'), 0, 50);
-    expect(one.queue.next(49)).toBeUndefined();
-    one.queue.leaderChanged();
-    expect(one.queue.next(1)).toBe(batch);
+    harness.queue.send(batch);
+    harness.queue.reject(batch, brokerError('NOT_LEADER'), 0, 50);
+    expect(harness.queue.next(49)).toBeUndefined();
+    harness.queue.leaderChanged();
+    expect(harness.queue.next(1)).toBe(batch);
   });
 
-  it('without idempotence are one in flight, and never sent twice if they may be written', () => {
-    const one = new QueueWorld(new PartitionQueue<number[]>(false));
-    one.append(1);
-    one.append(1);
-    one.pump();
-    expect(one.requests).toHaveLength(1);
-    one.disconnect(false);
-    expect(one.told.get(0)).toBe('maybe-written');
-    one.pump();
-    one.handle(refusal('NOT_LEADER'));
-    one.finish();
-    expect(one.log.values).toEqual([1]);
+  it('without idempotence, sends one batch at a time and never retries an uncertain one', () => {
+    const harness = new QueueHarness(new PartitionQueue<number[]>(false));
+    harness.append(1);
+    harness.append(1);
+    harness.pump();
+    expect(harness.requests).toHaveLength(1);
+    harness.disconnect(false);
+    expect(harness.outcomes.get(0)).toBe('maybe-written');
+    harness.pump();
+    harness.handle(brokerError('NOT_LEADER'));
+    harness.finish();
+    expect(harness.log.values).toEqual([1]);
+  });
+
+  it("backs off after the current leader's rejection, but not a former leader's", () => {
+    const harness = new QueueHarness(new PartitionQueue<number[]>(true));
+    harness.append(1);
+    const { queue } = harness;
+    const batch = queue.next(0);
+    if (batch === undefined) throw new Error('there is one to send');
+    queue.send(batch);
+    queue.leaderChanged();
+    queue.reject(batch, notLeader, 0, 50);
+    expect(queue.next(0)).toBe(batch);
+    queue.send(batch);
+    queue.reject(batch, notLeader, 0, 50);
+    expect(queue.next(49)).toBeUndefined();
   });
 });
 
-const step = fc.oneof(
-  { weight: 6, arbitrary: fc.constant({ kind: 'append' as const }) },
-  { weight: 3, arbitrary: fc.constant({ kind: 'gather' as const }) },
-  { weight: 6, arbitrary: fc.constant({ kind: 'pump' as const }) },
-  { weight: 3, arbitrary: fc.constant({ kind: 'trickle' as const }) },
-  { weight: 8, arbitrary: fc.constant({ kind: 'handle' as const }) },
-  { weight: 8, arbitrary: fc.constant({ kind: 'answer' as const }) },
-  {
-    weight: 2,
-    arbitrary: fc
-      .constantFrom('NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE')
-      .map((code) => ({ kind: 'refuse' as const, code })),
-  },
-  { weight: 1, arbitrary: fc.boolean().map((late) => ({ kind: 'disconnect' as const, late })) },
-  { weight: 1, arbitrary: fc.constant({ kind: 'straggle' as const }) },
-  { weight: 1, arbitrary: fc.constant({ kind: 'expire' as const }) },
-);
-const loss = fc.record({
-  kind: fc.constant('lose' as const),
-  count: fc.integer({ min: 1, max: 4 }),
-});
-type Step = typeof step | typeof loss extends fc.Arbitrary<infer One> ? One : never;
+describe('PartitionQueue under random faults', () => {
+  const loss = fc.record({
+    kind: fc.constant('lose' as const),
+    count: fc.integer({ min: 1, max: 4 }),
+  });
 
-function run(steps: readonly Step[]): QueueWorld {
-  const one = world(40);
-  for (const now of steps) {
-    if (now.kind === 'append') one.append(1);
-    else if (now.kind === 'gather') one.append(3, 'all', false);
-    else if (now.kind === 'pump') one.pump();
-    else if (now.kind === 'trickle') one.pump(1);
-    else if (now.kind === 'handle') one.handle();
-    else if (now.kind === 'answer') one.answer();
-    else if (now.kind === 'refuse') one.handle(refusal(now.code));
-    else if (now.kind === 'disconnect') one.disconnect(now.late);
-    else if (now.kind === 'straggle') one.straggle();
-    else if (now.kind === 'expire') one.expire(15);
-    else one.log.lose(now.count);
-  }
-  one.finish();
-  while (one.stragglers.length > 0) one.straggle();
-  const { values } = one.log;
-  expect(new Set(values).size, 'no record twice').toBe(values.length);
-  expect(values, 'in the order of sending').toEqual(values.toSorted((a, b) => a - b));
-  for (const [value, told] of one.told) {
-    if (told === 'not-written') expect(values, `${value} was refused`).not.toContain(value);
-  }
-  expect(one.queue.isEmpty, 'everything has its outcome').toBe(true);
-  return one;
-}
+  const step = fc.oneof(
+    { weight: 6, arbitrary: fc.constant({ kind: 'append' as const }) },
+    { weight: 3, arbitrary: fc.constant({ kind: 'gather' as const }) },
+    { weight: 6, arbitrary: fc.constant({ kind: 'pump' as const }) },
+    { weight: 3, arbitrary: fc.constant({ kind: 'trickle' as const }) },
+    { weight: 8, arbitrary: fc.constant({ kind: 'handle' as const }) },
+    { weight: 8, arbitrary: fc.constant({ kind: 'answer' as const }) },
+    {
+      weight: 2,
+      arbitrary: fc
+        .constantFrom('NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE')
+        .map((code) => ({ kind: 'refuse' as const, code })),
+    },
+    { weight: 1, arbitrary: fc.boolean().map((late) => ({ kind: 'disconnect' as const, late })) },
+    { weight: 1, arbitrary: fc.constant({ kind: 'straggle' as const }) },
+    { weight: 1, arbitrary: fc.constant({ kind: 'expire' as const }) },
+  );
 
-describe('whatever happens on the way', () => {
-  it('no record is doubled, none overtakes another, and what was told is true', () => {
+  type Step = typeof step | typeof loss extends fc.Arbitrary<infer One> ? One : never;
+
+  function run(steps: readonly Step[]): QueueHarness {
+    const harness = createHarness(40);
+    for (const action of steps) {
+      if (action.kind === 'append') harness.append(1);
+      else if (action.kind === 'gather') harness.append(3, 'all', false);
+      else if (action.kind === 'pump') harness.pump();
+      else if (action.kind === 'trickle') harness.pump(1);
+      else if (action.kind === 'handle') harness.handle();
+      else if (action.kind === 'answer') harness.respond();
+      else if (action.kind === 'refuse') harness.handle(brokerError(action.code));
+      else if (action.kind === 'disconnect') harness.disconnect(action.late);
+      else if (action.kind === 'straggle') harness.straggle();
+      else if (action.kind === 'expire') harness.expire(15);
+      else harness.log.lose(action.count);
+    }
+    harness.finish();
+    while (harness.stragglers.length > 0) harness.straggle();
+    const { values } = harness.log;
+    expect(new Set(values).size, 'no record twice').toBe(values.length);
+    expect(values, 'in the order of sending').toEqual(values.toSorted((a, b) => a - b));
+    for (const [value, outcome] of harness.outcomes) {
+      if (outcome === 'not-written')
+        expect(values, `${value} was reported as not written`).not.toContain(value);
+    }
+    expect(harness.queue.isEmpty, 'every batch completed').toBe(true);
+    return harness;
+  }
+
+  it('never duplicates, reorders or misreports a record', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-        const one = run(steps);
-        for (const [value, told] of one.told) {
-          if (told === 'written') expect(one.log.values, `${value}`).toContain(value);
+        const harness = run(steps);
+        for (const [value, outcome] of harness.outcomes) {
+          if (outcome === 'written') expect(harness.log.values, `${value}`).toContain(value);
         }
       }),
       { numRuns: 500 },
     );
   });
 
-  it('a leader that loses records makes no other record doubled, disordered or misreported', () => {
+  it('never duplicates, reorders or misreports other records when the leader loses data', () => {
     const any = fc.oneof({ weight: 20, arbitrary: step }, { weight: 1, arbitrary: loss });
     fc.assert(
       fc.property(fc.array(any, { maxLength: 120 }), (steps) => {
@@ -290,5 +314,31 @@ describe('whatever happens on the way', () => {
       }),
       { numRuns: 500 },
     );
+  });
+});
+
+describe('PartitionQueue at sequence wraparound', () => {
+  /** `left` sequence numbers remain before 0, and the log has forgotten the producer. */
+  function nearWraparound(left: number): QueueHarness {
+    const harness = new QueueHarness(new PartitionQueue<number[]>(true));
+    harness.queue.sequence.take(2 ** 31 - left);
+    return harness;
+  }
+
+  it.each([1, 2, 3])('does not let sequence 0 overtake the %i batches before it', (left) => {
+    const harness = nearWraparound(left);
+    for (let index = 0; index < 5; index++) harness.append(1);
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 1, 2, 3, 4]);
+    expect([...harness.outcomes.values()]).toEqual(Array(5).fill('written'));
+  });
+
+  it('does not let the second half of a split batch overtake the first', () => {
+    const harness = nearWraparound(1);
+    harness.append(2, 'all', false);
+    harness.pump();
+    harness.handle(new HighwaterError('RECORD_TOO_LARGE', 'the topic takes less by now'));
+    harness.finish();
+    expect(harness.log.values).toEqual([0, 1]);
   });
 });

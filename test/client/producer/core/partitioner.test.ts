@@ -7,8 +7,8 @@ import {
   StickyPartition,
 } from '../../../../client/producer/core/partitioner.ts';
 
-describe('a key', () => {
-  it('hashes as in the vectors of the Java client', () => {
+describe('key partitioning', () => {
+  it("matches the Java client's murmur2 test vectors", () => {
     const vectors: readonly (readonly [string, number])[] = [
       ['21', -973932308],
       ['foobar', -790332482],
@@ -20,7 +20,7 @@ describe('a key', () => {
     expect(murmur2(Buffer.from([97, 98, 99]))).toBe(479470107);
   });
 
-  it('goes to the partition that kafkajs would choose', () => {
+  it('chooses the same partition as kafkajs', () => {
     const kafkajs = Partitioners.DefaultPartitioner();
     const bytes = fc.uint8Array({ maxLength: 70 });
     fc.assert(
@@ -39,7 +39,7 @@ describe('a key', () => {
     );
   });
 
-  it('means the same as text and as its UTF-8 bytes, of any length', () => {
+  it('treats a string and its UTF-8 bytes alike at any length', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 600 }), (key) => {
         expect(partitionForKey(key, 97)).toBe(partitionForKey(Buffer.from(key), 97));
@@ -48,14 +48,14 @@ describe('a key', () => {
   });
 });
 
-describe('records without a key', () => {
+describe('StickyPartition', () => {
   const evenly = (count: number, randomInt: number) => ({
     count,
     randomInt: () => randomInt,
     backlogBytes: () => 0,
   });
 
-  it('stay with one partition until its batch is closed, and then leave it', () => {
+  it("switches only when the current partition's batch is closed", () => {
     const sticky = new StickyPartition();
     const first = sticky.pick(4, () => 5);
     expect(sticky.pick(4, () => 5)).toBe(first);
@@ -65,7 +65,7 @@ describe('records without a key', () => {
     expect(sticky.pick(4, () => 5)).not.toBe(first);
   });
 
-  it('never go to a partition that is not there', () => {
+  it('stays within the partition count when it shrinks', () => {
     const sticky = new StickyPartition();
     expect(sticky.pick(8, () => 7)).toBe(7);
     expect(sticky.pick(2, () => 7)).toBeLessThan(2);
@@ -73,36 +73,37 @@ describe('records without a key', () => {
     expect(sticky.pick(1, () => 3)).toBe(0);
   });
 
-  it('reach every partition where none is backlogBytes anything', () => {
+  it('eventually picks every partition when none has a backlog', () => {
     const sticky = new StickyPartition();
-    const met = new Set<number>();
+    const seen = new Set<number>();
     let at = sticky.pick(7, () => 0);
     for (const randomInt of fc.sample(fc.nat(), { seed: 1, numRuns: 200 })) {
       sticky.switchFrom(at, evenly(7, randomInt));
       at = sticky.pick(7, () => 0);
-      met.add(at);
+      seen.add(at);
     }
-    expect(met.size).toBe(7);
+    expect(seen.size).toBe(7);
   });
 
-  it('leave out a leader that has stood still, wherever the draw points', () => {
+  it('avoids the partitions of a stalled leader', () => {
     const leaders = 3;
     fc.assert(
       fc.property(
         fc.integer({ min: leaders, max: 60 }),
         fc.nat(),
         fc.nat({ max: leaders - 1 }),
-        (count, randomInt, still) => {
+        (count, randomInt, stalled) => {
           const sticky = new StickyPartition();
           const from = sticky.pick(count, () => randomInt);
-          const backlogBytes = (partition: number) => (partition % leaders === still ? 1_000 : 10);
+          const backlogBytes = (partition: number) =>
+            partition % leaders === stalled ? 1_000 : 10;
           sticky.switchFrom(from, {
             count,
             randomInt: () => randomInt,
-            backlogBytes: backlogBytes,
+            backlogBytes,
           });
           const next = sticky.pick(count, () => randomInt);
-          return next !== from && (next % leaders !== still || count === leaders);
+          return next !== from && (next % leaders !== stalled || count === leaders);
         },
       ),
     );

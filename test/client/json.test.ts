@@ -1,0 +1,57 @@
+import { inspect } from 'node:util';
+import { afterEach, describe, expect, it } from 'vitest';
+import type { Client } from '../../client/client.ts';
+import type { ReadRecord } from '../../client/reader/read-record.ts';
+import type { Reader } from '../../client/reader/reader.ts';
+import { FakeCluster } from './support/fake-cluster.ts';
+
+let cluster: FakeCluster;
+
+afterEach(() => cluster?.close());
+
+async function firstRecord(reader: Reader): Promise<ReadRecord | undefined> {
+  for await (const record of reader) return record;
+  return undefined;
+}
+
+async function connected(): Promise<Client> {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders', 1);
+  return cluster.connect();
+}
+
+describe('serializing client results', () => {
+  it('includes the offset when a receipt or record is inspected or stringified', async () => {
+    const hw = await connected();
+    const receipt = await cluster.run(hw.producer().send({ topic: 'orders', value: 'x' }));
+    expect(inspect(receipt)).toMatch(/offset: 0n[\s\S]*acks: 'all'/);
+    expect(JSON.parse(JSON.stringify(receipt))).toMatchObject({ topic: 'orders', offset: '0' });
+    const record = await cluster.run(firstRecord(hw.reader({ topic: 'orders' })));
+    expect(inspect(record)).toMatch(/offset: 0n/);
+    expect(JSON.parse(JSON.stringify(record))).toMatchObject({ topic: 'orders', offset: '0' });
+  });
+
+  it('writes the offsets of sendBatch, barrier and reset results as JSON strings', async () => {
+    const hw = await connected();
+    const producer = hw.producer();
+    const results = await cluster.run(
+      Promise.all([
+        producer.sendBatch([{ topic: 'orders', value: 'x' }]),
+        producer.barrier({ acks: 'all' }),
+        hw.groups.reset('billing', { topic: 'orders', to: 'earliest' }),
+      ]),
+    );
+    expect(JSON.parse(JSON.stringify(results))).toMatchObject([
+      { ranges: [{ baseOffset: '0', count: 1 }] },
+      [{ endOffset: '1' }],
+      [{ to: '0' }],
+    ]);
+  });
+
+  it("keeps a record's offset through structuredClone", async () => {
+    const hw = await connected();
+    await cluster.run(hw.producer().send({ topic: 'orders', value: 'x' }));
+    const record = await cluster.run(firstRecord(hw.reader({ topic: 'orders' })));
+    expect(structuredClone(record)).toMatchObject({ topic: 'orders', offset: 0n });
+  });
+});

@@ -1,0 +1,56 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { decideGrants } from '../../../../client/reader/core/credit.ts';
+
+describe('fetch credit', () => {
+  it('never exceeds the budget by more than an eighth, including buffered bytes', () => {
+    const stream = fc.record({ credit: fc.integer({ min: -500, max: 5_000 }) });
+    const streams = fc.array(stream, { minLength: 1, maxLength: 5 });
+    fc.assert(
+      fc.property(
+        streams,
+        fc.nat(10_000),
+        fc.integer({ min: 1, max: 20_000 }),
+        (all, queued, max) => {
+          const before = all.reduce((sum, entry) => sum + Math.max(0, entry.credit), queued);
+          const grants = decideGrants(all, max, queued);
+          for (const { stream: granted, bytes } of grants) {
+            expect(bytes).toBeGreaterThan(0);
+            granted.credit += bytes;
+          }
+          const after = all.reduce((sum, entry) => sum + Math.max(0, entry.credit), queued);
+          const beyond = max / 8 + all.length;
+          expect(after).toBeLessThanOrEqual(Math.max(before, max) + beyond);
+        },
+      ),
+    );
+  });
+
+  it('goes to a starved stream even if an idle one holds the whole budget', () => {
+    const idle = { credit: 10_000 };
+    const starved = { credit: 0 };
+    const [grant, ...more] = decideGrants([idle, starved], 10_000, 0);
+    expect(grant?.stream).toBe(starved);
+    expect(grant?.bytes).toBeGreaterThan(0);
+    expect(more).toHaveLength(0);
+  });
+
+  it('is fully restored after a batch larger than the budget is consumed', () => {
+    const overdrawn = { credit: 256_000 - 530_000 };
+    const [grant] = decideGrants([overdrawn], 256_000, 0);
+    expect(overdrawn.credit + (grant?.bytes ?? 0)).toBe(256_000);
+  });
+
+  it('goes to every stream without credit when nothing is buffered', () => {
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 8 }),
+        fc.integer({ min: 8, max: 10_000 }),
+        (count, max) => {
+          const streams = Array.from({ length: count }, () => ({ credit: 0 }));
+          expect(decideGrants(streams, max, 0)).toHaveLength(count);
+        },
+      ),
+    );
+  });
+});
