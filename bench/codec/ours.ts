@@ -1,6 +1,5 @@
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
-import { readBatchHeader } from '../../proto/records/batch-header.ts';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch, readBatchHeader } from '../../proto/records/batch-header.ts';
 import { openBatch } from '../../proto/records/open-batch.ts';
 import { bytesSum, type CodecContender, readingSum, type SampleRecord } from './contender.ts';
 

@@ -1,7 +1,7 @@
 /** The batches that both contenders append: random payload, made once, stamped in place. */
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
+import { stampBatch } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes, batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
-import { stampBatch } from '../../proto/records/batch-stamp.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../proto/records/int64.ts';
 import { randomPayloads } from '../harness/payload.ts';

@@ -2,11 +2,11 @@
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DataDirectory } from '../../broker/storage/data-directory.ts';
-import { indexTables } from '../../broker/storage/index-store.ts';
+import type { PartitionLog } from '../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig, type LogConfig } from '../../broker/storage/log-config.ts';
 import { LogDirectory } from '../../broker/storage/log-directory.ts';
 import { logTables } from '../../broker/storage/log-store.ts';
-import type { PartitionLog } from '../../broker/storage/partition-log.ts';
+import { indexTables } from '../../broker/storage/segment/index-store.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { readBatchHeader } from '../../proto/records/batch-header.ts';

@@ -1,6 +1,6 @@
 /** The log of one process: one `writev` in flight, everything else the next, and one fdatasync for all that waits. */
 import * as files from 'node:fs';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import type { VerifyAnswer } from './requests.ts';
 
 const writeBytesMax = 8 * 1024 * 1024;

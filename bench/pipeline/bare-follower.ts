@@ -1,7 +1,7 @@
 /** A follower: frames in, CRC checked, appended, and how many are stored is told back. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
 import { dialFrames } from './bare-frames.ts';

@@ -1,7 +1,7 @@
 /** The leader: gRPC in, CRC checked, appended, passed on to two followers, acknowledged when all have it. */
 import net from 'node:net';
 import { ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
 import { sendFrame } from './bare-frames.ts';

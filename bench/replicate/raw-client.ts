@@ -11,7 +11,7 @@ import {
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';

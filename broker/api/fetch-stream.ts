@@ -20,7 +20,7 @@ import type { RpcCallContext, RpcStream, RpcStreamHandlers } from '../../proto/r
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import { takeFitting } from './failed-parts.ts';
 import { failureFrom } from './failure.ts';
 import { checkFollowed } from './followed-bound.ts';

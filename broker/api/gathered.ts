@@ -11,7 +11,7 @@ import type {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { copyTogether, retainedBytes } from '../../proto/model/buffer-retention.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import { bookedFor, diskReadsMax } from './disk-reads.ts';
 import { shortenedTo } from './failed-parts.ts';
 import { PartitionReader, partBytesMax } from './partition-reader.ts';

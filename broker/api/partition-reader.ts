@@ -13,7 +13,7 @@ import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Position, ReadVerdict } from '../replication/core/reading.ts';
 import type { Partition } from '../replication/partition.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import { failureFrom, failureOf } from './failure.ts';
 import { type HostedPartitions, type HostedTopic, namingLeader } from './hosted.ts';
 import type { AskedProof, Prover } from './leadership-proof.ts';

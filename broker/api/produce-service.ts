@@ -20,7 +20,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { BatchError } from '../../proto/records/batch-fault.ts';
+import type { BatchError } from '../../proto/records/batch-error.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { checkProducedBatch } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';

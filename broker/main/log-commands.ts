@@ -9,14 +9,14 @@ import {
 import { dataFile, lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
-import { existingStores } from '../storage/inspect/existing-stores.ts';
 import { dumpLog } from '../storage/inspect/log-dump.ts';
 import { type VerifyReport, verifyLogs } from '../storage/inspect/log-verify.ts';
 import {
+  existingStores,
   type OfflineDirectory,
   strayLogs,
   withOfflineDirectory,
-} from '../storage/inspect/stopped-directory.ts';
+} from '../storage/inspect/offline-directory.ts';
 import { type LogKey, logName, parseLogName } from '../storage/log-key.ts';
 
 const dataOption = {

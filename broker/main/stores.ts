@@ -8,9 +8,9 @@ import type { KeyValueOpener, KeyValueStore } from '../../proto/runtime/key-valu
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import { openIndexStore } from '../storage/index-store.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
 import { logTables } from '../storage/log-store.ts';
+import { openIndexStore } from '../storage/segment/index-store.ts';
 import type { Machine } from './machine.ts';
 import { shareMemory } from './resource-limits.ts';
 

@@ -5,8 +5,8 @@
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import type { PartitionLog } from '../storage/partition-log.ts';
 
 interface Had {
   readonly end: number;

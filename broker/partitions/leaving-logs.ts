@@ -4,9 +4,9 @@
  */
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import { diskFullRetryMs } from '../storage/log/log-writer.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { diskFullRetryMs } from '../storage/write-trouble.ts';
 import { makeLogs, setAsideOnceThereIsRoom, setAsideOthers } from './set-aside.ts';
 
 interface Place {

@@ -7,7 +7,7 @@ import type { Rules } from '../replication/core/rules.ts';
 import { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaLog } from '../replication/replica-log.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
-import type { PartitionLog } from '../storage/partition-log.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { ReplicaPast } from './former-replicas.ts';
 
 /** What of the node matters. */

@@ -16,8 +16,8 @@ import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { agreedEpoch } from '../replication/core/verified-epoch.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import type { PartitionLog } from '../storage/partition-log.ts';
 
 /** `wait`: it must be cut and may not be yet, so it is not hosted. */
 export type RepairVerdict = 'host' | 'wait' | 'cut';

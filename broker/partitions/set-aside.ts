@@ -2,9 +2,9 @@
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { diskFullRetryMs } from '../storage/log/log-writer.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { diskFullRetryMs } from '../storage/write-trouble.ts';
 
 interface Place {
   readonly logs: LogDirectory;

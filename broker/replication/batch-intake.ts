@@ -1,6 +1,6 @@
 /** What a follower checks of batches before it takes them (rule B2.9): bytes, order and epochs. */
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import { sliceEmptyBatch } from '../../proto/records/empty-batch.ts';
 import type { EpochHistory, EpochStart } from '../storage/core/epoch-history.ts';
 import type { ReplicatedBatches } from './replica.ts';

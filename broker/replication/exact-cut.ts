@@ -1,6 +1,6 @@
 /** A log is cut between batches, and a replica asks for an offset. */
 import type { Offset } from '../../proto/model/offset.ts';
-import type { PartitionLog } from '../storage/partition-log.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 
 /** Resolves to the end of the log if the offset lay inside a batch that was wanted: it is shorter then. */
 export async function cutExactly(

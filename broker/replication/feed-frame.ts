@@ -8,7 +8,7 @@ import {
 import { retainedOverhead } from '../../proto/model/buffer-retention.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LinkStream } from '../../proto/runtime/link.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 
 export class FeedFrame {
   readonly #batches: SlotBatches[] = [];

@@ -17,7 +17,7 @@ import {
   offset,
 } from '../../proto/model/offset.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import type { Replica } from './replica.ts';
 
 /** Bytes of one partition sent and not reported as received. */

@@ -6,7 +6,7 @@
  */
 import type { OpenReplica } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import { baseOffsetOf } from './batch-offsets.ts';
 import type { FeedSlot } from './feed-slot.ts';
 import type { ReplicaLog } from './replica-log.ts';

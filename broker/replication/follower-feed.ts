@@ -19,7 +19,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { LogRead } from '../storage/log-reader.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
 import { encodeOpenAnswer, refusedOpen } from './answer-codec.ts';
 import type { AnswerOpen } from './core/effects.ts';
 import { FeedFrame } from './feed-frame.ts';

@@ -12,8 +12,8 @@ import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { tellDisk } from '../partitions/disk-news.ts';
 import { RetentionTries } from '../partitions/retention-tries.ts';
+import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 import type { ReplicaNode } from './replica-node.ts';
 

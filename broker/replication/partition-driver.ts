@@ -6,9 +6,9 @@
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
-import { stampBatch } from '../../proto/records/batch-stamp.ts';
+import { stampBatch } from '../../proto/records/batch-header.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
-import type { LogFailure } from '../storage/partition-log.ts';
+import type { LogFailure } from '../storage/log/partition-log.ts';
 import { additionsAt, type MovedPartition } from './added-replicas.ts';
 import { AskedMove, type PlacedPartition } from './asked-move.ts';
 import { checkReplicated } from './batch-intake.ts';

@@ -8,9 +8,9 @@ import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { EpochHistory } from '../storage/core/epoch-history.ts';
+import type { LogRead } from '../storage/log/log-reader.ts';
+import type { LogFailure, LogListener, PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogConfig } from '../storage/log-config.ts';
-import type { LogRead } from '../storage/log-reader.ts';
-import type { LogFailure, LogListener, PartitionLog } from '../storage/partition-log.ts';
 import { BadFiles, isDamage } from './bad-files.ts';
 import { baseOffsetOf } from './batch-offsets.ts';
 import type { ProducerVerdict } from './core/inputs.ts';

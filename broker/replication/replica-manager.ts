@@ -23,10 +23,10 @@ import { FormerReplicas } from '../partitions/former-replicas.ts';
 import { LeavingLogs } from '../partitions/leaving-logs.ts';
 import { openReplica, type ReplicaHost } from '../partitions/open-replica.ts';
 import { ReplicaRepair, repairedReplica } from '../partitions/replica-repair.ts';
+import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import type { PartitionLog } from '../storage/partition-log.ts';
-import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
 import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 import {

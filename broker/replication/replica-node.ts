@@ -1,6 +1,6 @@
 /** What a replica needs of the node that hosts it. */
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { LogFailure } from '../storage/partition-log.ts';
+import type { LogFailure } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/events.ts';
 import type { PartitionDriver } from './partition-driver.ts';

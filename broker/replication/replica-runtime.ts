@@ -6,7 +6,7 @@
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
-import type { LogFailure } from '../storage/partition-log.ts';
+import type { LogFailure } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/events.ts';
 import { needsTicks } from './core/leader.ts';

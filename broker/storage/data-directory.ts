@@ -1,14 +1,13 @@
 /**
- * The data directory of a node: whose it is, that one process has it, and how it was left.
+ * A node's data directory and its control files.
  *
  * - `lock` is held by the operating system for as long as the process lives (rule B5.7).
- * - `identity` names cluster, node, storage UUID and format version. A directory of another cluster
- *   or node, or of a newer format, is refused: it would mix histories (rules B5.6, B5.7).
- * - `clean-stop` exists only between a clean stop and the next start, and carries the broker epoch
- *   that stopped (rule B3.15). It is removed, durably, before anything else is written: a start that
- *   is refused before that, for a wrong node id or a port that is taken, leaves it.
- * - `stop-reserve` takes up room while a node runs, which an orderly stop has back: it writes records and
- *   its mark also where something else has filled the disk.
+ * - `identity` holds the cluster, node and storage IDs and the format version. A directory of
+ *   another cluster or node is rejected, since using it would mix histories (rules B5.6, B5.7).
+ * - `clean-stop` marks a clean shutdown and holds its broker epoch (rule B3.15). Startup removes it
+ *   before writing anything else. It survives an earlier failure, such as a port being in use.
+ * - `stop-reserve` is a placeholder that is deleted at shutdown, so that the final commits succeed
+ *   even if another program has filled the disk.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import {
@@ -29,22 +28,21 @@ import {
 } from '../../proto/runtime/file-system.ts';
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
-import { syncAncestors } from './log-folders.ts';
+import { syncAncestors } from './flush/directory-sync.ts';
 
-/** The newest layout this code reads and the one it writes; described in docs/storage-format.md. */
+/** The version of the on-disk layout, which docs/storage-format.md describes. */
 export const directoryFormat = 1;
 
-/** Enough for the last commits of a node: they use the pages of `meta` in turns. */
-const stopReserveBytes = 1024 * 1024;
+/** Enough for the final commits, which reuse each other's pages in the `meta` store. */
+const shutdownReserveBytes = 1024 * 1024;
 
-/** Whose directory it is. */
 export interface DirectoryIdentity {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly storageId: StorageId;
 }
 
-/** How the last process left: which registration it had, and in which boot of the machine. */
+/** The content of the clean-shutdown marker. */
 export interface CleanShutdown {
   /** Undefined for a node that was never registered as a broker. */
   readonly brokerEpoch: BrokerEpoch | undefined;
@@ -56,7 +54,7 @@ export class DataDirectory {
   readonly path: string;
   /** Undefined until `format` has been called on an empty directory. */
   #identity: DirectoryIdentity | undefined;
-  /** How the process before this one stopped; undefined after a crash, and in a fresh directory. */
+  /** Set if the previous process shut down cleanly. Undefined after a crash or on first use. */
   readonly cleanShutdown: CleanShutdown | undefined;
   readonly #lock: DirectoryLock;
   readonly #rules: LogRules;
@@ -79,7 +77,7 @@ export class DataDirectory {
     this.#rules = found.rules;
   }
 
-  /** Locks the directory, made if missing, and reads who it belongs to. */
+  /** Creates the directory if necessary, locks it, and reads its control files. */
   static async open(
     fs: FileSystem,
     path: string,
@@ -94,9 +92,9 @@ export class DataDirectory {
     }
     try {
       const identity = await readIdentity(fs, path);
-      // Whoever made it, or wrote its `formation`, may not have flushed that.
+      // A new directory, and its `formation` file, may not have been synced by their creator.
       if (identity === undefined) await syncAncestors(fs, path);
-      const cleanShutdown = await readCleanStop(fs, path);
+      const cleanShutdown = await readCleanShutdown(fs, path);
       return new DataDirectory(fs, path, { identity, cleanShutdown, lock, rules });
     } catch (error) {
       await lock.release();
@@ -108,31 +106,31 @@ export class DataDirectory {
     return this.#identity;
   }
 
-  /** Removes the mark of a clean stop, durably: from here on a crash is a crash. */
+  /** Durably removes the clean-shutdown marker, so that a crash from now on triggers recovery. */
   async clearCleanShutdown(): Promise<void> {
     if (this.cleanShutdown === undefined) return;
     await this.fs.remove(`${this.path}/clean-stop`);
     await this.fs.syncDirectory(this.path);
   }
 
-  /** Takes the room that an orderly stop may need, unless there is too little. */
+  /** Creates the `stop-reserve` file, unless the disk is nearly full. */
   async reserveShutdownSpace(): Promise<void> {
-    // Tried in vain it would take the last room from what others write.
-    if ((await this.fs.freeBytes(this.path)) < 2 * stopReserveBytes) return;
+    // A failed attempt would briefly take the last free bytes from other writers.
+    if ((await this.fs.freeBytes(this.path)) < 2 * shutdownReserveBytes) return;
     const file = await this.fs.open(this.#reservePath, 'create');
     try {
-      await writeAll(file, [Buffer.alloc(stopReserveBytes)], 0);
+      await writeAll(file, [Buffer.alloc(shutdownReserveBytes)], 0);
       await file.sync();
     } catch (error) {
       if (!(error instanceof FileSystemError && error.isFull)) throw error;
-      // What little there is goes to what the node writes.
+      // Leave the little remaining space to regular writes.
       await this.releaseShutdownSpace();
     } finally {
       await file.close();
     }
   }
 
-  /** An orderly stop begins, or the start after another one: it may use what was kept for it. */
+  /** Frees the reserved space, at the start of a clean shutdown or of recovery from a crash. */
   releaseShutdownSpace(): Promise<void> {
     return this.fs.remove(this.#reservePath);
   }
@@ -141,10 +139,13 @@ export class DataDirectory {
     return `${this.path}/stop-reserve`;
   }
 
-  /** Gives an empty directory its identity, for ever. Durable once it resolves. */
+  /** Durably assigns a new directory its permanent identity. */
   async format(identity: DirectoryIdentity): Promise<void> {
     if (this.#identity !== undefined) {
-      throw new HighwaterError('INVALID_CONFIG', `${this.path} is formatted already.`);
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `data directory ${this.path} is already formatted`,
+      );
     }
     await writeCheckedFile(
       this.fs,
@@ -155,46 +156,46 @@ export class DataDirectory {
     this.#identity = identity;
   }
 
-  /** Refuses a directory of another cluster or node. */
+  /** Throws if the directory belongs to another cluster or node. */
   assertIdentity(cluster: ClusterId | undefined, node: NodeId): void {
-    const own = this.#identity;
-    if (own === undefined) return;
-    if (own.nodeId !== node) {
+    const identity = this.#identity;
+    if (identity === undefined) return;
+    if (identity.nodeId !== node) {
       throw new HighwaterError(
         'NODE_MISMATCH',
-        `${this.path} belongs to node ${own.nodeId}, not ${node}: see to the settings data and node-id. ` +
+        `${this.path} belongs to node ${identity.nodeId}, not ${node}. Check --data and --node-id. ` +
           'A new node needs an empty directory, not a copy.',
       );
     }
-    if (cluster !== undefined && own.clusterId !== cluster) {
+    if (cluster !== undefined && identity.clusterId !== cluster) {
       throw new HighwaterError(
         'CLUSTER_MISMATCH',
-        `${this.path} belongs to cluster ${own.clusterId}, not ${cluster}.`,
+        `${this.path} belongs to cluster ${identity.clusterId}, not ${cluster}.`,
       );
     }
   }
 
   /**
-   * The last act of a clean stop, after everything else has been flushed and closed. After any
-   * storage error the caller leaves it out, so that the next start recovers (rule B3.15).
+   * The last step of a clean shutdown, after everything is flushed and closed. Callers must skip it
+   * after a storage error, so that the next startup runs recovery (rule B3.15).
    */
-  async markCleanShutdown(stop: CleanShutdown): Promise<void> {
+  async markCleanShutdown(shutdown: CleanShutdown): Promise<void> {
     await this.releaseShutdownSpace().catch(() => undefined);
     await writeCheckedFile(
       this.fs,
       { directory: this.path, name: 'clean-stop' },
-      { brokerEpoch: stop.brokerEpoch ?? null },
+      { brokerEpoch: shutdown.brokerEpoch ?? null },
       this.#rules,
     );
   }
 
-  /** Lets another process have the directory. */
+  /** Releases the directory lock. */
   async release(): Promise<void> {
     await this.#lock.release();
   }
 }
 
-/** Whose a directory is; undefined before it was formatted. A newer format is refused. */
+/** Returns undefined for an unformatted directory, and throws if the format is unsupported. */
 export async function readIdentity(
   fs: FileSystem,
   path: string,
@@ -218,12 +219,15 @@ export async function readIdentity(
     !Number.isSafeInteger(node) ||
     node < 1
   ) {
-    throw new HighwaterError('DAMAGED_LOG', `${path}/identity does not say whose it is.`);
+    throw new HighwaterError(
+      'DAMAGED_LOG',
+      `invalid identity file ${path}/identity: cluster ID, node ID or storage ID is missing or malformed`,
+    );
   }
   return { clusterId: clusterId(cluster), nodeId: nodeId(node), storageId: storageId(storage) };
 }
 
-async function readCleanStop(fs: FileSystem, path: string): Promise<CleanShutdown | undefined> {
+async function readCleanShutdown(fs: FileSystem, path: string): Promise<CleanShutdown | undefined> {
   const content = await readCheckedFile(fs, `${path}/clean-stop`);
   if (content === undefined) return undefined;
   const epoch = content['brokerEpoch'];

@@ -1,163 +1,159 @@
 /**
- * Whether there is room for an append, asked before it is accepted, so that a full disk is a clean
- * refusal and not a failed write (rule B5.3). The disk is asked now and then; between two answers
- * what was appended is subtracted. Nothing runs while nobody asks.
+ * Estimates free disk space, so that a full disk rejects an append up front instead of failing its
+ * write (rule B5.3). The file system is sampled lazily, and appends are subtracted in between.
  *
- * The disk does not know of what was accepted and waits to be written. That may be more than the reserve, without
- * which a commit fails and the node ends: so it is subtracted from each answer. So is what a file that is
- * being made has still to take.
+ * A sample does not reflect accepted batches that are still unwritten, or the remainder of a file
+ * being created. Both are subtracted too. They could otherwise use up the reserve, and a metadata
+ * commit that fails for lack of space is fatal.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 
-/** How old an answer may be before the next append asks again. */
-const answerMsMax = 1_000;
-/** The share of the room after which it is asked sooner: other nodes on the same disk were told of the same room. */
-const answerShareMax = 1 / 16;
-/** Fits beside what was refused before there counts as room again: at the brink that would change all the time. */
-const spareBytes = 1024 * 1024;
-/** How long a disk counts as denying after it last did: replicas that it has stopped try again well within that. */
-const denialMs = 15_000;
+const maxSampleAgeMs = 1_000;
+/** Resample after using this fraction of the available space: other nodes may share the disk. */
+const resampleFraction = 1 / 16;
+/** Extra space required to leave the out-of-space state, so that it does not flap. */
+const hysteresisBytes = 1024 * 1024;
+/** How long `isFullDespiteFreeBytes` lasts. Affected replicas retry well within this time. */
+const quotaHoldMs = 15_000;
 
 interface WatchedDisk {
   readonly path: string;
   readonly reserveBytes: number;
-  /** What may not be in a file yet, over all logs. */
+  /** Accepted bytes that may not have been written yet, across all logs. */
   readonly unstored: { readonly used: number };
 }
 
-/** One per data directory. */
 export class DiskSpace {
   readonly #fs: FileSystem;
   readonly #clock: Clock;
   readonly #disk: WatchedDisk;
   #free: number;
-  /** What the answer to the last question may not know of. */
-  #unseen = 0;
-  /** Promised by `keepFor`, and not written yet. */
-  #kept = 0;
-  /** With less than this free the last answer is used up. */
-  #askBelow: number;
-  #askedAt: number;
-  #isAsking = false;
-  /** The largest append that was refused since there was room; undefined while none is. */
-  #refusedBytes: number | undefined;
-  /** The disk has said that it is full since its last answer. */
-  #saidFull = false;
-  #deniesUntil = Number.NEGATIVE_INFINITY;
+  /** Bytes that the latest sample may not reflect. */
+  #unsampledBytes = 0;
+  /** Bytes held by `withReservation` and not yet written. */
+  #reservedBytes = 0;
+  #resampleBelow: number;
+  #sampledAtMs: number;
+  #isSampling = false;
+  /** The largest append rejected since space ran out. Undefined while there is space. */
+  #rejectedBytes: number | undefined;
+  /** Whether a write has failed for lack of space since the last sample. */
+  #sawNoSpaceError = false;
+  #overQuotaUntilMs = Number.NEGATIVE_INFINITY;
 
   private constructor(fs: FileSystem, clock: Clock, disk: WatchedDisk, free: number) {
     this.#fs = fs;
     this.#clock = clock;
     this.#disk = disk;
     this.#free = free;
-    this.#askBelow = this.#usedUpBelow();
-    this.#askedAt = clock.now();
+    this.#resampleBelow = this.#resampleThreshold();
+    this.#sampledAtMs = clock.now();
   }
 
   static async watch(fs: FileSystem, clock: Clock, disk: WatchedDisk): Promise<DiskSpace> {
     return new DiskSpace(fs, clock, disk, await fs.freeBytes(disk.path));
   }
 
-  /** Free bytes by the last answer, less what was not stored by then, was appended since, or is promised. */
+  /** The latest sample, minus unwritten, newly appended and reserved bytes. */
   get freeBytes(): number {
     this.#refresh();
-    return Math.max(0, this.#free - this.#kept);
+    return Math.max(0, this.#free - this.#reservedBytes);
   }
 
-  /** True if the bytes leave the reserve untouched. */
+  /** Whether `bytes` can be written without touching the reserve. */
   hasSpace(bytes: number): boolean {
     this.#refresh();
-    return this.#free - this.#kept - bytes >= this.#disk.reserveBytes;
+    return this.#free - this.#reservedBytes - bytes >= this.#disk.reserveBytes;
   }
 
-  /** True if the bytes leave half of the reserve: for what a full disk must not hold up. */
+  /** Whether `bytes` would leave half of the reserve. For work that must proceed on a full disk. */
   mayUseReserve(bytes: number): boolean {
     return this.freeBytes - bytes >= this.#disk.reserveBytes / 2;
   }
 
-  /** Bytes for which there was room are about to be written. */
+  /** Accounts for bytes that are about to be written. */
   use(bytes: number): void {
     this.#free -= bytes;
-    this.#unseen += bytes;
+    this.#unsampledBytes += bytes;
   }
 
-  /** Nobody else is given the bytes while the work goes on; it tells how many of them it has written. */
+  /** Reserves `bytes` while `task` runs. The task reports its progress through `onWritten`. */
   async withReservation<Result>(
     bytes: number,
-    work: (wrote: (bytes: number) => void) => Promise<Result>,
+    task: (onWritten: (bytes: number) => void) => Promise<Result>,
   ): Promise<Result> {
-    let left = bytes;
-    this.#kept += left;
+    let remaining = bytes;
+    this.#reservedBytes += remaining;
     try {
-      return await work((written) => {
-        const taken = Math.min(written, left);
-        left -= taken;
-        this.#kept -= taken;
+      return await task((written) => {
+        const taken = Math.min(written, remaining);
+        remaining -= taken;
+        this.#reservedBytes -= taken;
         this.use(written);
       });
     } finally {
-      this.#kept -= left;
+      this.#reservedBytes -= remaining;
     }
   }
 
-  /** An append found no room. */
   onAppendRejected(bytes: number): void {
-    this.#refusedBytes = Math.max(this.#refusedBytes ?? 0, bytes);
+    this.#rejectedBytes = Math.max(this.#rejectedBytes ?? 0, bytes);
   }
 
-  /** Appends are refused for want of room, or would be if any came: until they would fit. Or the disk denies them. */
+  /** True while appends are, or would be, rejected for lack of space. */
   get isOutOfSpace(): boolean {
     if (this.isFullDespiteFreeBytes) return true;
-    if (!this.hasSpace(spareBytes)) this.onAppendRejected(spareBytes);
-    if (this.#refusedBytes === undefined) return false;
-    if (this.hasSpace(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
-    return this.#refusedBytes !== undefined;
+    if (!this.hasSpace(hysteresisBytes)) this.onAppendRejected(hysteresisBytes);
+    if (this.#rejectedBytes === undefined) return false;
+    if (this.hasSpace(this.#rejectedBytes + hysteresisBytes)) this.#rejectedBytes = undefined;
+    return this.#rejectedBytes !== undefined;
   }
 
-  /** The disk says that it is full, and also that bytes are free: it lacks inodes, or a quota is reached. */
+  /** Writes fail although free bytes are reported: the disk is out of inodes or over quota. */
   get isFullDespiteFreeBytes(): boolean {
-    return this.#clock.now() < this.#deniesUntil;
+    return this.#clock.now() < this.#overQuotaUntilMs;
   }
 
-  /** The disk said that it is full: nothing is taken until it was asked again. */
+  /** Handles a write that failed for lack of space, by rejecting appends until the next sample. */
   onNoSpaceError(): void {
-    // Not at each try of a log that gets no file: followers that have theirs would stop for it.
+    // The retries of a log that cannot create a file must not stop followers that already have
+    // theirs.
     if (!this.isFullDespiteFreeBytes) this.#free = 0;
-    this.#saidFull = true;
-    this.#ask();
+    this.#sawNoSpaceError = true;
+    this.#sample();
   }
 
   #refresh(): void {
-    if (this.#free < this.#askBelow || this.#clock.now() - this.#askedAt >= answerMsMax)
-      this.#ask();
+    if (this.#free < this.#resampleBelow || this.#clock.now() - this.#sampledAtMs >= maxSampleAgeMs)
+      this.#sample();
   }
 
-  #usedUpBelow(): number {
-    return this.#free - Math.max(0, this.#free - this.#disk.reserveBytes) * answerShareMax;
+  #resampleThreshold(): number {
+    return this.#free - Math.max(0, this.#free - this.#disk.reserveBytes) * resampleFraction;
   }
 
-  #ask(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    this.#unseen = this.#disk.unstored.used;
+  #sample(): void {
+    if (this.#isSampling) return;
+    this.#isSampling = true;
+    this.#unsampledBytes = this.#disk.unstored.used;
     this.#fs
       .freeBytes(this.#disk.path)
       .then(
         (free) => {
-          this.#free = Math.max(0, free - this.#unseen);
-          if (!this.hasSpace(spareBytes)) this.#deniesUntil = Number.NEGATIVE_INFINITY;
-          else if (this.#saidFull) this.#deniesUntil = this.#clock.now() + denialMs;
-          this.#saidFull = false;
+          this.#free = Math.max(0, free - this.#unsampledBytes);
+          if (!this.hasSpace(hysteresisBytes)) this.#overQuotaUntilMs = Number.NEGATIVE_INFINITY;
+          else if (this.#sawNoSpaceError) this.#overQuotaUntilMs = this.#clock.now() + quotaHoldMs;
+          this.#sawNoSpaceError = false;
         },
         () => {
-          // Without an answer the estimate stands; a failing disk shows itself at the next write.
+          // Keep the estimate. A failing disk will be noticed at the next write.
         },
       )
       .finally(() => {
-        this.#isAsking = false;
-        this.#askBelow = this.#usedUpBelow();
-        this.#askedAt = this.#clock.now();
+        this.#isSampling = false;
+        this.#resampleBelow = this.#resampleThreshold();
+        this.#sampledAtMs = this.#clock.now();
       });
   }
 }

@@ -1,23 +1,20 @@
-/** Settings of a topic that its logs obey. They come from the metadata and may change at any time. */
 import type { FlushMode } from '../../proto/model/acks.ts';
-import type { CompactionSettings } from './cleaner/core/compaction-plan.ts';
-import type { RetentionSettings } from './core/retention-policy.ts';
-import type { RollSettings } from './core/roll-policy.ts';
+import type { CompactionSettings } from './core/compaction-policy.ts';
+import type { RetentionSettings, RollSettings } from './core/log-policies.ts';
 
+/** Per-topic settings. They come from the cluster metadata and may change at any time. */
 export interface LogConfig extends RollSettings, RetentionSettings {
   /** When a batch counts as stored: after fdatasync, or once it is in the page cache. */
   readonly flush: FlushMode;
   readonly producerExpiryMs: number;
-  /** Set for a log in which only the newest record of each key is kept. */
+  /** Undefined unless the topic is compacted. */
   readonly compaction: CompactionConfig | undefined;
 }
 
-/** Settings of a compacted topic; sizes of segments are the log's. */
 export type CompactionConfig = Omit<CompactionSettings, 'segmentBytes'>;
 
 const day = 86_400_000;
 
-/** The defaults of a topic. */
 export const defaultLogConfig: LogConfig = {
   flush: 'ack',
   segmentBytes: 128 * 1024 * 1024,
@@ -28,47 +25,46 @@ export const defaultLogConfig: LogConfig = {
   compaction: undefined,
 };
 
-/** Bounds of one data directory, each with what happens when it is reached. */
+/** Limits and intervals that apply to a whole data directory. */
 export interface LogLimits {
-  /** Free bytes below which appends are refused with DISK_FULL (rule B5.3). */
+  /** Appends are rejected with DISK_FULL if they would leave less free space (rule B5.3). */
   readonly reserveBytes: number;
-  /** Accepted and not yet stored bytes of one log; beyond it OVERLOADED. */
+  /** Accepted but unstored bytes per log. Above this, appends are rejected with OVERLOADED. */
   readonly maxUnstoredBytesPerLog: number;
-  /** The same over all logs of the directory. */
+  /** The same limit across all logs. */
   readonly maxUnstoredBytes: number;
-  /** Bytes of recent batches kept for readers at the tail; beyond it the oldest go. */
+  /** The size of the cache of recently appended batches. */
   readonly tailCacheBytes: number;
-  /** Memory of finished reads that is kept for the next; beyond it the collector gets it. */
+  /** The total size of the free read buffers that are kept for reuse. */
   readonly maxPooledReadBytes: number;
-  /** Files kept open without being used; beyond it the least recently used is closed. */
+  /** Unused files kept open. Above this, the least recently used one is closed. */
   readonly maxIdleHandles: number;
-  /** Beyond so many busy logs, each with an open file, those that are quiet rest at once. */
+  /** Above this many loaded logs, each holding a file open, quiet ones are unloaded promptly. */
   readonly maxLoadedLogs: number;
-  /** Producers remembered per log; beyond it the one whose last batch is oldest is forgotten. */
+  /** Above this, the log forgets the producer that wrote least recently. */
   readonly maxProducersPerLog: number;
-  /** Bytes of one write; what is left goes into the next, while more is accepted and acknowledged. */
+  /** The size limit of a single write to a segment. */
   readonly maxWriteBytes: number;
-  /** Bytes of one journal file. */
   readonly journalFileBytes: number;
-  /** Journal files; when all are in use a round flushes in place. */
+  /** When all journal files are in use, flushes go to the segment files instead. */
   readonly maxJournalFiles: number;
   /** Total size of the copies of batches that were truncated after an unclean start. */
   readonly maxTruncatedBytes: number;
-  /** Bytes of one log that may be in the journal and not in their segment; beyond it they are written. */
+  /** Bytes per log that may be journaled before they are written to their segment. */
   readonly maxWriteBehindBytes: number;
   /** How often changed logs are checkpointed. */
   readonly checkpointMs: number;
-  /** How often retention looks at all logs. */
+  /** How often logs are checked for expired segments. */
   readonly retentionCheckMs: number;
-  /** How often logs are looked at for compaction. */
+  /** How often logs are checked for compaction. */
   readonly compactionCheckMs: number;
-  /** Rate of compaction, over all logs. */
+  /** The compaction rate limit across all logs. */
   readonly compactionBytesPerSecond: number;
-  /** Memory for the keys of one pass of compaction; more keys take more passes. */
+  /** Memory for the offset map of a compaction pass. More keys take more passes. */
   readonly maxCompactionMapBytes: number;
-  /** Rate at which what is flushed of the logs is read again in search of damage; 0: never. */
+  /** The rate at which flushed data is re-read to detect corruption. 0 disables scrubbing. */
   readonly scrubBytesPerSecond: number;
-  /** A write or flush pending for so long is reported; for twice as long it is fatal (rule B5.9). */
+  /** A write or flush that takes this long is reported. Twice as long is fatal (rule B5.9). */
   readonly stalledMs: number;
 }
 

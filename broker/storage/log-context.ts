@@ -1,116 +1,189 @@
-/** What all logs of one data directory share. Built once by the log directory. */
+/** The services, caches and limits that all logs of a data directory share. */
 
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { Semaphore } from '../../proto/runtime/concurrency.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import type { LogRules } from './core/rules.ts';
-import type { DiskSpace } from './disk-space.ts';
-import type { BackgroundFlusher } from './flush-behind.ts';
-import type { FlushJournal } from './flush-journal.ts';
-import type { FlushScheduler } from './flush-scheduler.ts';
-import type { HandlePool } from './handle-pool.ts';
-import type { IndexStore } from './index-store.ts';
-import type { IoWatchdog } from './io-watch.ts';
-import type { LogLimits } from './log-config.ts';
-import type { LogFolders } from './log-folders.ts';
-import type { LogStore } from './log-store.ts';
-import type { ReadBufferPool } from './read-buffers.ts';
-import type { TailCache } from './tail-cache.ts';
-import { TailQuarantine } from './tail-quarantine.ts';
-import type { WaitingViews } from './waiting-views.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
+import { everyRule, type LogRules } from './core/rules.ts';
+import { DataDirectory } from './data-directory.ts';
+import { DiskSpace } from './disk-space.ts';
+import { BackgroundFlusher } from './flush/background-flusher.ts';
+import { LogFolders } from './flush/directory-sync.ts';
+import { FlushJournal } from './flush/flush-journal.ts';
+import { FlushScheduler } from './flush/flush-scheduler.ts';
+import { IoWatchdog } from './flush/io-watchdog.ts';
+import { ReadBufferPool } from './log/read-buffer-pool.ts';
+import { TailCache } from './log/tail-cache.ts';
+import { WriteBacklog } from './log/write-backlog.ts';
+import { PendingBatchMemory } from './log/write-queues.ts';
+import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
+import { type LogKey, logName } from './log-key.ts';
+import { LogStore } from './log-store.ts';
+import { TailQuarantine } from './recovery/tail-quarantine.ts';
+import { HandlePool } from './segment/handle-pool.ts';
+import { IndexStore } from './segment/index-store.ts';
 
-export interface LogContext {
+/**
+ * One request can load thousands of logs. Unlimited, they would occupy the file system thread pool
+ * for seconds and delay the quorum's commits, and with them this node's lease renewal.
+ */
+export const maxConcurrentLoads = 32;
+/** Each `bytesBetween` call holds a read buffer, and callers query a whole topic at once. */
+export const maxConcurrentByteCounts = 8;
+/** Each index rebuild holds 1 MiB and a pool thread. */
+export const maxConcurrentIndexScans = 4;
+
+export interface StorageOptions {
+  readonly directory: DataDirectory;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** The current time for retention and compaction. Defaults to the wall clock. */
+  readonly expiryTime?: () => number;
+  readonly logger: Logger;
+  /** A `synced` store with the tables `logTables`. */
+  readonly meta: KeyValueStore;
+  /** An `unsynced` store with the tables `indexTables`. Closed on shutdown or failed startup. */
+  readonly index: KeyValueStore;
+  readonly limits?: Partial<LogLimits>;
+  readonly rules?: LogRules;
+  /** Returns the settings of a log's topic. Called when the log is first used. */
+  configOf(key: LogKey): LogConfig;
+  /** Called once if storage fails. No more writes are acknowledged, and the node must stop. */
+  onFatal(error: unknown): void;
+}
+
+/** The part of the context that is available before the journal has been redone. */
+export interface BaseContext {
   readonly fs: FileSystem;
   readonly clock: Clock;
-  /** What retention and compaction take for now, in milliseconds since 1970. */
-  readonly expiryTime: () => number;
   readonly logger: Logger;
   readonly limits: LogLimits;
+  readonly rules: LogRules;
   readonly handles: HandlePool;
-  readonly folders: LogFolders;
-  /** Logs whose files are being opened. */
-  readonly loads: Semaphore;
-  readonly buffers: ReadBufferPool;
-  /** Counts of bytes between offsets: each holds a chunk of a file, and a whole topic is asked at once. */
-  readonly byteCounts: Semaphore;
   readonly store: LogStore;
-  readonly indexes: IndexStore;
-  readonly indexScans: Semaphore;
-  readonly tails: TailCache;
-  readonly space: DiskSpace;
-  readonly flusher: FlushScheduler;
-  readonly backgroundFlusher: BackgroundFlusher;
-  /** Calls a writer when the turn is over, together with all others that have something to write. */
-  readonly pumpSoon: (writer: { pump(): void }) => void;
   readonly watchdog: IoWatchdog;
-  readonly journal: FlushJournal;
-  /** Accepted and not yet stored bytes over all logs. */
   readonly unstored: WriteBacklog;
-  readonly views: WaitingViews;
-  /** Folder in which each log has its own. */
+  /** Reports an error after which no write may be acknowledged (rule B5.2). */
+  readonly onFatal: (error: unknown) => void;
+  /** Returns the first fatal error, or undefined. */
+  readonly fatalError: () => unknown;
+}
+
+export interface LogContext extends BaseContext {
+  /** The current Unix time in milliseconds, as retention and compaction see it. */
+  readonly expiryTime: () => number;
+  /** Holds one folder per log. */
   readonly logsPath: string;
-  /** Folder for bytes that were cut and are kept for repair. */
+  /** Holds copies of truncated or corrupt bytes, for manual recovery. */
   readonly keptPath: string;
   /** Present if the node started after an unclean shutdown. */
   readonly tailQuarantine: TailQuarantine | undefined;
-  /** Every rule holds, unless a test breaks one. */
-  readonly rules: LogRules;
-  /** An error after which nothing may be acknowledged any more: the node ends (rule B5.2). */
-  onFatal(error: unknown): void;
-  /** The fatal error, once there was one. */
-  fatalError(): unknown;
+  readonly folders: LogFolders;
+  readonly space: DiskSpace;
+  readonly indexes: IndexStore;
+  readonly buffers: ReadBufferPool;
+  readonly tails: TailCache;
+  readonly pendingMemory: PendingBatchMemory;
+  readonly journal: FlushJournal;
+  readonly flusher: FlushScheduler;
+  readonly backgroundFlusher: BackgroundFlusher;
+  /** Calls `writer.pump()` at the end of the current event-loop tick. */
+  readonly pumpSoon: (writer: { pump(): void }) => void;
+  readonly loads: Semaphore;
+  readonly byteCounts: Semaphore;
+  readonly indexScans: Semaphore;
 }
 
-/** A bound in bytes that several owners draw on. */
-export class WriteBacklog {
-  readonly #max: number;
-  #used = 0;
-  /** Who waits until less than half is used. */
-  readonly #waiting = new Set<{ isReady(): boolean; resolve(): void }>();
-  #hasFailed = false;
+export function createBaseContext(options: StorageOptions): BaseContext {
+  const { clock, logger, rules = everyRule } = options;
+  const { fs } = options.directory;
+  const limits = { ...defaultLogLimits, ...options.limits };
+  const unstored = new WriteBacklog(limits.maxUnstoredBytes);
+  let firstError: unknown;
+  const onFatal = (error: unknown): void => {
+    if (firstError !== undefined) return;
+    firstError = error;
+    unstored.fail();
+    const message = 'Storage failed. This node will not acknowledge any more writes.';
+    logger.error('storage-failed', message, { error: String(error) });
+    options.onFatal(error);
+  };
+  const watchdog = new IoWatchdog({
+    clock,
+    stalledMs: limits.stalledMs,
+    onStalled: (ms) => {
+      logger.warn('storage-stalled', 'A disk write or flush is stalled. Check the disk.', { ms });
+    },
+    onDead: (ms) => {
+      if (!rules.endsOnHang) return;
+      onFatal(new HighwaterError('STORAGE_ERROR', `the disk has not responded for ${ms} ms`));
+    },
+  });
+  const handles = new HandlePool(fs, limits.maxIdleHandles);
+  const store = new LogStore(options.meta, watchdog);
+  const fatalError = (): unknown => firstError;
+  return {
+    fs,
+    clock,
+    logger,
+    limits,
+    rules,
+    handles,
+    store,
+    watchdog,
+    unstored,
+    onFatal,
+    fatalError,
+  };
+}
 
-  /** Once `failed` resolves no bytes are given back any more, and nobody waits for that. */
-  constructor(max: number, failed: Promise<void>) {
-    this.#max = max;
-    void failed.then(() => {
-      this.#hasFailed = true;
-      this.#release();
-    });
-  }
+export async function createLogContext(
+  options: StorageOptions,
+  base: BaseContext,
+  nextJournalSequence: number,
+): Promise<LogContext> {
+  const { fs, clock, limits, rules, store, watchdog, unstored, onFatal } = base;
+  const { path, cleanShutdown } = options.directory;
+  const { reserveBytes, journalFileBytes: fileBytes, maxJournalFiles: maxFiles } = limits;
+  const space = await DiskSpace.watch(fs, clock, { path, reserveBytes, unstored });
+  const journal = new FlushJournal(
+    { fs, space, store, path: `${path}/journal`, fileBytes, maxFiles, rules, onFatal },
+    nextJournalSequence,
+  );
+  return {
+    ...base,
+    expiryTime: options.expiryTime ?? (() => clock.wall()),
+    logsPath: `${path}/logs`,
+    keptPath: `${path}/kept`,
+    tailQuarantine:
+      cleanShutdown === undefined
+        ? new TailQuarantine({
+            ...base,
+            space,
+            path: `${path}/truncated`,
+            maxBytes: limits.maxTruncatedBytes,
+          })
+        : undefined,
+    folders: new LogFolders(fs, `${path}/logs`),
+    space,
+    indexes: new IndexStore(options.index, clock, onFatal),
+    buffers: new ReadBufferPool(limits.maxPooledReadBytes),
+    tails: new TailCache(limits.tailCacheBytes),
+    pendingMemory: new PendingBatchMemory(limits.maxUnstoredBytes / 2),
+    journal,
+    flusher: new FlushScheduler({ clock, journal, watchdog, onFatal }),
+    backgroundFlusher: new BackgroundFlusher(clock),
+    pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
+    loads: new Semaphore(maxConcurrentLoads),
+    byteCounts: new Semaphore(maxConcurrentByteCounts),
+    indexScans: new Semaphore(maxConcurrentIndexScans),
+  };
+}
 
-  get used(): number {
-    return this.#used;
-  }
-
-  get isHalfUsed(): boolean {
-    return this.#used * 2 > this.#max;
-  }
-
-  hasCapacity(bytes: number): boolean {
-    return this.#used + bytes <= this.#max;
-  }
-
-  /** An owner has counted the bytes for itself before: who waits may ask it. */
-  add(bytes: number): void {
-    this.#used += bytes;
-    this.#release();
-  }
-
-  /** Resolves when at most half is used and `isReady`, which is asked whenever the use changes; or on failure. */
-  whenHalfFree(isReady: () => boolean): Promise<void> {
-    return new Promise((resolve) => {
-      this.#waiting.add({ isReady, resolve });
-      this.#release();
-    });
-  }
-
-  #release(): void {
-    if (this.#waiting.size === 0 || (this.isHalfUsed && !this.#hasFailed)) return;
-    for (const waiter of this.#waiting) {
-      if (!this.#hasFailed && !waiter.isReady()) continue;
-      this.#waiting.delete(waiter);
-      waiter.resolve();
-    }
-  }
+export function logFolderPath({ logsPath }: LogContext, key: LogKey): string {
+  return `${logsPath}/${logName(key)}`;
 }

@@ -1,292 +1,286 @@
 /**
- * All logs of one data directory. Opening it recovers the logs that were being written when the last
- * process ended; the others are not touched until somebody uses them.
+ * Manages all logs of one data directory, like Kafka's LogManager.
  *
- * A log is removed by `delete` alone, which carries out a committed delete record. A folder that neither
- * a log nor a deletion knows is a stray: it is reported at each start, and never touched (rule B3.17).
+ * Only `delete`, which applies a committed deletion, ever removes a log. A folder without metadata
+ * is a stray: it is reported at every startup and never deleted (rule B3.17).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
-import { BackgroundWork } from './background-work.ts';
-import { BusyLogs, closeAll } from './busy-logs.ts';
 import {
   type CompactionReport,
   type CompactionRequest,
-  compactLog,
-  mayCompact,
+  LogCompactor,
 } from './cleaner/log-compactor.ts';
+import { LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
+import { mayExpire } from './core/log-policies.ts';
+import type { CleanShutdown } from './data-directory.ts';
 import type { DiskSpace } from './disk-space.ts';
+import { Checkpointer, maxConcurrentCheckpoints } from './log/checkpointer.ts';
+import { quarantineFolder, removeLogs } from './log/log-removal.ts';
+import { PartitionLog } from './log/partition-log.ts';
 import type { LogLimits } from './log-config.ts';
-import type { LogContext } from './log-context.ts';
+import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
 import { type LogKey, logName } from './log-key.ts';
-import { LogLifecycle } from './log-lifecycle.ts';
-import { mayLackRecords, newLogMetadata } from './log-record.ts';
-import type { RecoveryReport } from './log-recovery.ts';
-import { removeLogs } from './log-removal.ts';
-import { mayExpire } from './log-retention.ts';
-import { journalFloor, type LogDirectoryOptions, startStorage } from './log-start.ts';
-import { LogState } from './log-state.ts';
+import { type LogMetadata, mayLackRecords, newLogMetadata } from './log-metadata.ts';
 import { LogChanges } from './log-store.ts';
-import { PartitionLog } from './partition-log.ts';
-import { mayScrub, type ScrubReport, scrubLog } from './scrub/log-scrubber.ts';
-import { setFolderAside } from './set-folder-aside.ts';
-
-interface OpenLog {
-  readonly life: LogLifecycle;
-  readonly log: PartitionLog;
-}
+import type { RecoveryReport } from './recovery/log-recovery.ts';
+import { type StartedStorage, startStorage } from './recovery/startup.ts';
 
 export class LogDirectory {
-  /** What the start found out about each log that had to be recovered. */
+  /** One report per log that was recovered at startup. */
   readonly recovered: readonly RecoveryReport[];
-  /** Folders that look like logs and that no record knows. */
+  /** The names of the stray folders found at startup. */
   readonly strays: readonly string[];
-  readonly #options: LogDirectoryOptions;
+  readonly #options: StorageOptions;
   readonly #context: LogContext;
-  readonly #logs = new Map<string, OpenLog>();
-  /** Logs that are being removed or set aside: their records may still be there. */
-  readonly #leaving = new Set<string>();
-  readonly #busy: BusyLogs;
-  readonly #background = new BackgroundWork();
+  readonly #logs = new Map<string, PartitionLog>();
+  /** Names of the logs being deleted or quarantined, whose metadata may still exist. */
+  readonly #removing = new Set<string>();
+  readonly #checkpointer: Checkpointer;
+  readonly #compactor: LogCompactor;
+  readonly #scrubber: LogScrubber;
+  /** Tasks that `close` waits for, each with the throttle that stops it early. */
+  readonly #backgroundTasks = new Map<Promise<unknown>, TokenBucket | undefined>();
   #isClosed = false;
 
-  private constructor(
-    options: LogDirectoryOptions,
-    context: LogContext,
-    found: { readonly recovered: readonly RecoveryReport[]; readonly strays: readonly string[] },
-  ) {
+  private constructor(options: StorageOptions, { context, recovered, strays }: StartedStorage) {
     this.#options = options;
     this.#context = context;
-    this.#busy = new BusyLogs(context);
-    this.recovered = found.recovered;
-    this.strays = found.strays;
+    this.#checkpointer = new Checkpointer(context);
+    this.#compactor = new LogCompactor(context);
+    this.#scrubber = new LogScrubber(context);
+    this.recovered = recovered;
+    this.strays = strays;
   }
 
-  /** Recovers what needs it; afterwards every log can be used. */
-  static async open(options: LogDirectoryOptions): Promise<LogDirectory> {
-    const start = await startStorage(options);
-    return new LogDirectory(options, start.context, start);
+  /** Opens the directory and runs crash recovery where needed. */
+  static async open(options: StorageOptions): Promise<LogDirectory> {
+    return new LogDirectory(options, await startStorage(options));
   }
 
-  /** The disk has not answered for too long: the node is to be fenced until it does (rule B5.9). */
-  get isStalled(): boolean {
-    return this.#context.watchdog.isStalled;
-  }
-
-  /** Resolves when no log waits to be opened that waits now. */
-  whenLoadQueueDrained(): Promise<void> {
-    return this.#context.loads.run(() => Promise.resolve());
-  }
-
-  /** All logs, in order of topic id and partition. */
-  keys(): Iterable<LogKey> {
-    return this.#context.store.keys();
-  }
-
-  /** The log; undefined if there is none of that key. Nothing is read but its record. */
-  get(key: LogKey): PartitionLog | undefined {
-    invariant(!this.#isClosed, 'a closed directory is not used');
-    return this.#open(key)?.log;
-  }
-
-  /** Makes logs that begin at offset 0, or at `start`; durable when it resolves. */
-  async create(keys: readonly LogKey[], start: Offset = offset(0)): Promise<PartitionLog[]> {
-    for (const key of keys) {
-      if (this.#leaving.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
-        throw new HighwaterError('TOPIC_EXISTS', `There is a log ${logName(key)} already.`);
-      }
-      await this.#keepStray(key);
-    }
-    const changes = new LogChanges();
-    const journalFence = this.#context.journal.nextSequence;
-    const states = keys.map((key) => {
-      const record = newLogMetadata(start, this.#options.configOf(key).flush, journalFence);
-      changes.metadata(key, record);
-      return { key, state: new LogState(record) };
-    });
-    await this.#context.store.commit(changes);
-    return states.map(({ key, state }) => this.#remember(key, state).log);
-  }
-
-  /** Carries out committed delete records: records and files go, of a large topic in one commit. */
-  async delete(keys: readonly LogKey[]): Promise<void> {
-    for (const key of keys) this.#leaving.add(logName(key));
-    await this.#forget(keys);
-    await removeLogs(this.#context, keys);
-    await this.#left(keys);
-  }
-
-  /**
-   * Sets a log aside that should not be here. Nothing of it is removed; resolves to its new path, or to
-   * undefined where the directory was closed first: then the log stays for the next start.
-   */
-  async quarantine(key: LogKey): Promise<string | undefined> {
-    if (this.#isClosed) return undefined;
-    // Not in what a close waits for first: on a full disk only the close of the log ends this.
-    await this.#logs.get(logName(key))?.life.checkpoint('idle');
-    return this.#background.run(undefined, async () => {
-      this.#leaving.add(logName(key));
-      await this.#forget([key]);
-      const path = await setFolderAside(this.#context, this.#options.directory.path, key);
-      await this.#context.store.commit(new LogChanges().remove(key));
-      await this.#left([key]);
-      return path;
-    });
-  }
-
-  /** A log that is made in the place of a stray would remove what it does not know of its files. */
-  async #keepStray(key: LogKey): Promise<void> {
-    const log = logName(key);
-    const { fs, logger } = this.#context;
-    if (!this.strays.includes(log) || (await fs.stat(this.#folderOf(key))) === undefined) return;
-    const path = await setFolderAside(this.#context, this.#options.directory.path, key);
-    const message = 'A folder that no record knows was set aside: a log is made at its place.';
-    logger.warn('log-set-aside', message, { log, path });
-  }
-
-  /** The stamp that the controllers last gave this storage; undefined if none was stored. */
-  get storageStamp(): Buffer | undefined {
-    return this.#context.store.nodeValue('stamp');
-  }
-
-  /** Durable when it resolves. A failure is fatal: the store takes nothing after it (rule B5.2). */
-  async renewStorageStamp(stamp: Buffer): Promise<void> {
-    const committed = this.#context.store.commit(new LogChanges().nodeValue('stamp', stamp));
-    committed.catch((error: unknown) => this.#context.onFatal(error));
-    await committed;
-  }
-
-  /** Whether retention may have something to do: so an idle log is not opened for it. */
-  mayExpire(key: LogKey): boolean {
-    const { store, expiryTime } = this.#context;
-    const open = this.#logs.get(logName(key));
-    const record = open?.life.retentionHint ?? store.metadata(key);
-    if (record === undefined || record === 'damaged') return false;
-    return mayExpire(open?.life.config ?? this.#options.configOf(key), record, expiryTime());
-  }
-
-  /** Bounds, and how fast and how often work in the background goes on. */
   get limits(): LogLimits {
     return this.#context.limits;
   }
 
-  /** Room on the disk, and whether appends are refused for want of it. */
   get space(): Pick<DiskSpace, 'freeBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'> {
     return this.#context.space;
   }
 
-  /**
-   * Logs that lack what they once had, and nothing has refilled them: recovery or a scrub found it, or it was
-   * in the page cache alone, and that is lost.
-   */
+  /** True while disk I/O hangs. The node should be fenced until it resumes (rule B5.9). */
+  get isStalled(): boolean {
+    return this.#context.watchdog.isStalled;
+  }
+
+  /** The opaque stamp that the controllers last issued for this storage, if any. */
+  get storageStamp(): Buffer | undefined {
+    return this.#context.store.storageStamp();
+  }
+
+  /** Durably saves a new stamp. A failure is fatal (rule B5.2). */
+  async renewStorageStamp(stamp: Buffer): Promise<void> {
+    const committed = this.#context.store.commit(new LogChanges().storageStamp(stamp));
+    committed.catch((error: unknown) => this.#context.onFatal(error));
+    await committed;
+  }
+
+  /** Resolves once every log that is now queued for loading has started to load. */
+  whenLoadQueueDrained(): Promise<void> {
+    return this.#context.loads.run(() => Promise.resolve());
+  }
+
+  /** The keys of all logs, ordered by topic ID and partition. */
+  keys(): Iterable<LogKey> {
+    return this.#context.store.keys();
+  }
+
+  /** Returns the log if it exists. Reads only its metadata, not its files. */
+  get(key: LogKey): PartitionLog | undefined {
+    invariant(!this.#isClosed, 'the log directory must not be used after close');
+    return this.#find(key);
+  }
+
+  /** The logs that may have lost stored records, through corruption or with the page cache. */
   damagedLogs(hasLostPageCache = false): LogKey[] {
     const { store } = this.#context;
     return [...store.keys()].filter((key) => mayLackRecords(store.metadata(key), hasLostPageCache));
   }
 
-  /** Reads what is flushed of a log again, or of one segment; undefined if there is no such log. */
-  async scrub(key: LogKey, throttle: TokenBucket, path?: string): Promise<ScrubReport | undefined> {
-    const life = this.#lifeOf(key);
-    if (life === undefined) return undefined;
-    return this.#background.run(throttle, () => scrubLog(life, throttle, path));
+  /** Durably creates empty logs that begin at offset `start`. */
+  async create(keys: readonly LogKey[], start: Offset = offset(0)): Promise<PartitionLog[]> {
+    for (const key of keys) {
+      if (this.#removing.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
+        throw new HighwaterError('TOPIC_EXISTS', `log ${logName(key)} already exists`);
+      }
+      await this.#quarantineStray(key);
+    }
+    const changes = new LogChanges();
+    const journalFence = this.#context.journal.nextSequence;
+    const created = keys.map((key) => {
+      const metadata = newLogMetadata(start, this.#options.configOf(key).flush, journalFence);
+      changes.metadata(key, metadata);
+      return { key, metadata };
+    });
+    await this.#context.store.commit(changes);
+    return created.map(({ key, metadata }) => this.#register(key, metadata));
   }
 
-  /** Whether there is anything to read again; cheap, since it is asked of every log. */
-  mayScrub(key: LogKey): boolean {
-    const life = this.#lifeOf(key);
-    return life !== undefined && mayScrub(life);
-  }
-
-  /** Compacts a log if that is due; undefined where nothing can be. One log at a time. */
-  async compact(key: LogKey, request: CompactionRequest): Promise<CompactionReport | undefined> {
-    const life = this.#compactable(key, request.mayDropTombstones);
-    if (life === undefined) return undefined;
-    return this.#background.run(request.throttle, () => compactLog(life, request));
-  }
-
-  /** Whether a pass over the log may find anything to do; cheap, since it is asked of every log. */
-  mayCompact(key: LogKey, mayDropTombstones: boolean): boolean {
-    return this.#compactable(key, mayDropTombstones) !== undefined;
-  }
-
-  /** Brings all records up to their files; what is quiet becomes idle. */
-  checkpoint(): Promise<void> {
-    return this.#busy.checkpoint();
+  /** Deletes the logs' metadata and files. Call only for deletions the controller has committed. */
+  async delete(keys: readonly LogKey[]): Promise<void> {
+    for (const key of keys) this.#removing.add(logName(key));
+    await this.#abandon(keys);
+    await removeLogs(this.#context, keys);
+    await this.#releaseKeys(keys);
   }
 
   /**
-   * Flushes and records everything, closes the files and the indexes, which only that makes durable, and marks
-   * the stop as clean. After a storage error there is no mark, so that the next start recovers (rule B3.15).
+   * Moves a log that does not belong on this node to `quarantine/` and returns its new path. If the
+   * directory closes first, the log stays in place and the result is undefined.
    */
-  async close(stop: { readonly brokerEpoch: BrokerEpoch | undefined }): Promise<void> {
+  async quarantine(key: LogKey): Promise<string | undefined> {
+    if (this.#isClosed) return undefined;
+    // `close` must not wait for this step: on a full disk, only closing the log unblocks it.
+    await this.#logs.get(logName(key))?.checkpoint('unload');
+    return this.#runInBackground(undefined, async () => {
+      this.#removing.add(logName(key));
+      await this.#abandon([key]);
+      const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
+      await this.#context.store.commit(new LogChanges().remove(key));
+      await this.#releaseKeys([key]);
+      return path;
+    });
+  }
+
+  /** A cheap check, without loading the log, of whether retention may have work to do. */
+  mayExpire(key: LogKey): boolean {
+    const { store, expiryTime } = this.#context;
+    const log = this.#logs.get(logName(key));
+    const hint = log ?? store.metadata(key);
+    if (hint === undefined || hint === 'damaged') return false;
+    return mayExpire(log?.config ?? this.#options.configOf(key), hint, expiryTime());
+  }
+
+  /** A cheap check of whether the log has anything to scrub. */
+  mayScrub(key: LogKey): boolean {
+    const log = this.#find(key);
+    return log !== undefined && this.#scrubber.mayScrub(log);
+  }
+
+  /** Checks a log, or only its segment at `path`, for corruption. Undefined if there is no log. */
+  async scrub(key: LogKey, throttle: TokenBucket, path?: string): Promise<ScrubReport | undefined> {
+    const log = this.#find(key);
+    if (log === undefined) return undefined;
+    return this.#runInBackground(throttle, () => this.#scrubber.scrub(log, throttle, path));
+  }
+
+  /** A cheap check of whether compaction may have work to do. */
+  mayCompact(key: LogKey, mayDropTombstones: boolean): boolean {
+    const log = this.#find(key);
+    return log !== undefined && this.#compactor.mayCompact(log, mayDropTombstones);
+  }
+
+  /** Compacts a log, or returns undefined if `mayCompact` is false. Call for one log at a time. */
+  async compact(key: LogKey, request: CompactionRequest): Promise<CompactionReport | undefined> {
+    const log = this.#find(key);
+    if (log === undefined || !this.#compactor.mayCompact(log, request.mayDropTombstones))
+      return undefined;
+    return this.#runInBackground(request.throttle, () => this.#compactor.compact(log, request));
+  }
+
+  /** Runs a checkpoint round now. */
+  checkpoint(): Promise<void> {
+    return this.#checkpointer.checkpoint();
+  }
+
+  /**
+   * Checkpoints and closes everything, then writes the clean-shutdown marker. The marker is omitted
+   * after a storage error, so that the next startup runs recovery (rule B3.15).
+   */
+  async close(shutdown: CleanShutdown): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#busy.stop();
-    const { store, handles, journal, backgroundFlusher: flushBehind } = this.#context;
-    flushBehind.stop();
-    await this.#background.close();
-    await closeAll(Array.from(this.#logs.values(), ({ life }) => life));
+    const { store, handles, journal, backgroundFlusher, watchdog } = this.#context;
+    this.#checkpointer.stop();
+    backgroundFlusher.stop();
+    for (const throttle of this.#backgroundTasks.values()) throttle?.close();
+    await Promise.allSettled(this.#backgroundTasks.keys());
+    await forEachConcurrent([...this.#logs.values()], maxConcurrentCheckpoints, (log) =>
+      log.close(),
+    );
     await journal.close();
+    // The index store becomes durable only when it is closed.
     await Promise.all([handles.close(), this.#options.index.close()]);
     if (this.#context.fatalError() !== undefined) return;
-    await store.commit(journalFloor(journal.nextSequence));
-    this.#context.watchdog.close();
-    await this.#options.directory.markCleanShutdown(stop);
+    await store.commit(new LogChanges().journalFloor(journal.nextSequence));
+    watchdog.close();
+    await this.#options.directory.markCleanShutdown(shutdown);
   }
 
-  #folderOf(key: LogKey): string {
-    return `${this.#context.logsPath}/${logName(key)}`;
-  }
-
-  #compactable(key: LogKey, mayDropTombstones: boolean): LogLifecycle | undefined {
-    const life = this.#lifeOf(key);
-    return life !== undefined && mayCompact(life, mayDropTombstones) ? life : undefined;
-  }
-
-  #lifeOf(key: LogKey): LogLifecycle | undefined {
-    return this.#isClosed ? undefined : this.#open(key)?.life;
-  }
-
-  #open(key: LogKey): OpenLog | undefined {
+  #find(key: LogKey): PartitionLog | undefined {
     const name = logName(key);
-    if (this.#leaving.has(name)) return undefined;
-    const open = this.#logs.get(name);
-    if (open !== undefined) return open;
-    const record = this.#context.store.metadata(key);
-    if (record === undefined || record === 'damaged') return undefined;
-    const used = this.#remember(key, new LogState(record));
-    if (record.reliedOnPageCache) used.life.changed(); // Recorded anew, it says so no more.
-    return used;
+    if (this.#isClosed || this.#removing.has(name)) return undefined;
+    const known = this.#logs.get(name);
+    if (known !== undefined) return known;
+    const metadata = this.#context.store.metadata(key);
+    if (metadata === undefined || metadata === 'damaged') return undefined;
+    const log = this.#register(key, metadata);
+    if (metadata.reliedOnPageCache) log.markChanged(); // The next checkpoint clears the flag.
+    return log;
   }
 
-  #remember(key: LogKey, state: LogState): OpenLog {
+  #register(key: LogKey, metadata: LogMetadata): PartitionLog {
     const config = this.#options.configOf(key);
-    const identity = { key, folder: this.#folderOf(key) };
-    const life = new LogLifecycle(this.#context, identity, { state, config }, (busy) =>
-      this.#busy.add(busy),
+    const log = new PartitionLog(this.#context, key, metadata, config, (used) =>
+      this.#checkpointer.add(used),
     );
-    const open = { life, log: new PartitionLog(this.#context, life) };
-    this.#logs.set(logName(key), open);
-    return open;
+    this.#logs.set(logName(key), log);
+    return log;
   }
 
-  async #forget(keys: readonly LogKey[]): Promise<void> {
-    // Each closes its files: thousands in one turn would cost the node its lease.
-    for await (const key of inSlices(keys, this.#context.clock)) {
-      const open = this.#logs.get(logName(key));
-      this.#logs.delete(logName(key));
-      if (open === undefined) continue;
-      this.#busy.delete(open.life);
-      await open.life.abandon();
+  async #runInBackground<Result>(
+    throttle: TokenBucket | undefined,
+    task: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    if (this.#isClosed) return undefined;
+    const running = task();
+    this.#backgroundTasks.set(running, throttle);
+    try {
+      return await running;
+    } finally {
+      this.#backgroundTasks.delete(running);
     }
   }
 
-  /** Nothing is left of the logs at their place. Others may be made there, and must meet no open file. */
-  async #left(keys: readonly LogKey[]): Promise<void> {
-    await this.#context.handles.invalidateFolders(new Set(keys.map((key) => this.#folderOf(key))));
-    for (const key of keys) this.#leaving.delete(logName(key));
+  /** A new log would delete the files of a stray folder at its path, so move that away first. */
+  async #quarantineStray(key: LogKey): Promise<void> {
+    const log = logName(key);
+    const { fs, logger } = this.#context;
+    if (!this.strays.includes(log)) return;
+    if ((await fs.stat(logFolderPath(this.#context, key))) === undefined) return;
+    const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
+    const message =
+      'Quarantined a stray log folder because a new log is being created at its path.';
+    logger.warn('log-quarantined', message, { log, path });
+  }
+
+  async #abandon(keys: readonly LogKey[]): Promise<void> {
+    // Closing thousands of logs in one event-loop tick would cost the node its lease.
+    for await (const key of inSlices(keys, this.#context.clock)) {
+      const log = this.#logs.get(logName(key));
+      if (log === undefined) continue;
+      this.#logs.delete(logName(key));
+      this.#checkpointer.delete(log);
+      await log.abandon();
+    }
+  }
+
+  /** Makes the keys of removed logs reusable. A new log must not inherit their file handles. */
+  async #releaseKeys(keys: readonly LogKey[]): Promise<void> {
+    const folders = new Set(keys.map((key) => logFolderPath(this.#context, key)));
+    await this.#context.handles.invalidateFolders(folders);
+    for (const key of keys) this.#removing.delete(logName(key));
   }
 }

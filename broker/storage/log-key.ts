@@ -1,6 +1,6 @@
 /**
- * The identity of a partition's log: topic id and partition number, never a name (rule B2.12).
- * The same identity is the key in the stores and the name of the log's folder.
+ * A log is identified by topic ID and partition number, never by topic name (rule B2.12). This
+ * module converts that identity to and from store keys and folder names.
  */
 import {
   isUuid,
@@ -11,32 +11,30 @@ import {
 } from '../../proto/model/ids.ts';
 import { writeInt64 } from '../../proto/records/int64.ts';
 
-/** Which log. */
 export interface LogKey {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
 }
 
-/** Bytes of a key: 16 of the UUID, 4 of the partition, both in order, so that topics lie together. */
+/** A 16-byte UUID and a 4-byte big-endian partition, so that a topic's logs sort together. */
 export const logKeyBytes = 20;
 
-/** The key in the stores. */
 export function encodeLogKey(key: LogKey): Buffer {
-  // From Node's pool: memory of its own would cost more than all that is done with it.
+  // Use Node's buffer pool: a dedicated allocation would cost more than the lookup it serves.
   const bytes = Buffer.allocUnsafe(logKeyBytes).fill(0);
   bytes.write(key.topicId.replaceAll('-', ''), 0, 'hex');
   bytes.writeUInt32BE(key.partition, 16);
   return bytes;
 }
 
-/** The key of something that a log has at an offset. */
-export function encodeLogKeyAt(key: LogKey, at: number): Buffer {
+/** The log key followed by an offset, for snapshots and segment indexes. */
+export function encodeLogKeyAt(key: LogKey, offset: number): Buffer {
   const bytes = Buffer.concat([encodeLogKey(key)], logKeyBytes + 8);
-  writeInt64(bytes, at, logKeyBytes);
+  writeInt64(bytes, offset, logKeyBytes);
   return bytes;
 }
 
-/** Reads a key at the start of the bytes. */
+/** Decodes the key at the start of `bytes`. */
 export function decodeLogKey(bytes: Buffer): LogKey {
   const hex = bytes.toString('hex', 0, 16);
   const text = [
@@ -49,12 +47,12 @@ export function decodeLogKey(bytes: Buffer): LogKey {
   return { topicId: topicId(text), partition: partitionNumber(bytes.readUInt32BE(16)) };
 }
 
-/** The log's folder below `logs/`, and its name in maps and reports. */
+/** The name of the log's folder, also used in maps and reports. */
 export function logName(key: LogKey): string {
   return `${key.topicId}-${key.partition}`;
 }
 
-/** The key a folder is named for; undefined for a foreign name, which is left alone. */
+/** The inverse of `logName`. Returns undefined for any other name. */
 export function parseLogName(name: string): LogKey | undefined {
   const id = name.slice(0, 36);
   const number = name.slice(37);

@@ -1,25 +1,27 @@
 /**
- * What the logs keep in the `meta` store: a record per log, a mark per log that may hold bytes above
- * its record, snapshots of producer state, and the directory's storage stamp.
+ * The logs' tables in the `meta` key-value store: metadata, active flags, producer snapshots,
+ * cleaner checkpoints, pending removals and a few per-directory values.
  *
- * Every commit is durable when it resolves, and takes effect in the order of the calls. A failed one
- * ends the node (rule B5.2), so nobody catches it to go on.
+ * Commits apply in call order and are durable when they resolve. A failed commit is fatal to the
+ * node, so callers must not catch it and continue (rule B5.2).
  */
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { readInt64 } from '../../proto/records/int64.ts';
+import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
+import type { ProducerSnapshot } from './core/producer-state.ts';
+import type { IoWatchdog } from './flush/io-watchdog.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
 import {
   type CleanerCheckpoint,
-  decodeCompactionMark,
-  encodeCompactionMark,
-} from './cleaner/compaction-mark.ts';
-import type { ProducerSnapshot } from './core/producer-state.ts';
-import type { IoWatchdog } from './io-watch.ts';
-import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
-import { decodeLogMetadata, encodeLogMetadata, type LogMetadata } from './log-record.ts';
-import { decodeProducers, encodeProducers } from './producer-snapshot.ts';
+  decodeCleanerCheckpoint,
+  decodeLogMetadata,
+  decodeProducers,
+  encodeCleanerCheckpoint,
+  encodeLogMetadata,
+  encodeProducers,
+  type LogMetadata,
+} from './log-metadata.ts';
 
-/** Tables of the `meta` store that belong to the logs. */
 export const logTables = [
   'log-record',
   'log-active',
@@ -29,192 +31,229 @@ export const logTables = [
   'log-removed',
 ] as const;
 
-const [records, actives, producers, node, compactions, removed] = logTables;
+const [metadataTable, activeTable, producerTable, nodeTable, cleanerTable, removalTable] =
+  logTables;
 const empty = Buffer.alloc(0);
+type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files';
 
-/** A commit in the making; all of it happens or nothing. */
+/** Builds a set of changes that `LogStore.commit` applies atomically. */
 export class LogChanges {
   readonly list: KeyValueChange[] = [];
 
-  metadata(key: LogKey, record: LogMetadata): this {
-    this.list.push({ table: records, key: encodeLogKey(key), value: encodeLogMetadata(record) });
+  metadata(key: LogKey, metadata: LogMetadata): this {
+    this.list.push({
+      table: metadataTable,
+      key: encodeLogKey(key),
+      value: encodeLogMetadata(metadata),
+    });
     return this;
   }
 
-  /** The log may hold bytes above its recovery point: the next start looks at its files. */
+  /** Sets the active flag: the log may extend past its recovery point, so startup recovers it. */
   markActive(key: LogKey): this {
-    this.list.push({ table: actives, key: encodeLogKey(key), value: empty });
+    this.list.push({ table: activeTable, key: encodeLogKey(key), value: empty });
     return this;
   }
 
-  /** Everything of the log is below its recovery point. */
+  /** Clears the active flag: the log ends at its recovery point. */
   markIdle(key: LogKey): this {
-    this.list.push({ table: actives, key: encodeLogKey(key), value: undefined });
+    this.list.push({ table: activeTable, key: encodeLogKey(key), value: undefined });
     return this;
   }
 
-  /** Keeps a snapshot of producer state and forgets those below `keepFrom`. */
+  /** Saves a producer snapshot and deletes the snapshots that end below `keepFrom`. */
   producers(key: LogKey, snapshot: ProducerSnapshot, keepFrom: number): this {
     if (keepFrom > 0)
       this.list.push({
-        table: producers,
+        table: producerTable,
         key: encodeLogKeyAt(key, 0),
         removeTo: encodeLogKeyAt(key, keepFrom),
       });
     const value = encodeProducers(snapshot);
-    this.list.push({ table: producers, key: encodeLogKeyAt(key, snapshot.endOffset), value });
+    this.list.push({ table: producerTable, key: encodeLogKeyAt(key, snapshot.endOffset), value });
     return this;
   }
 
-  /** Forgets the snapshots that cover anything at or above an offset. */
+  /** Deletes the producer snapshots that extend past `end`. */
   truncateProducers(key: LogKey, end: number): this {
     const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
-    this.list.push({ table: producers, key: encodeLogKeyAt(key, end + 1), removeTo });
+    this.list.push({ table: producerTable, key: encodeLogKeyAt(key, end + 1), removeTo });
     return this;
   }
 
-  /** How far the log is compacted; undefined: its order of keys is not known any more. */
-  cleanerCheckpoint(key: LogKey, mark: CleanerCheckpoint | undefined): this {
-    const value = mark === undefined ? undefined : encodeCompactionMark(mark);
-    this.list.push({ table: compactions, key: encodeLogKey(key), value });
+  /** Saves the cleaner checkpoint. Undefined deletes it, which makes the whole log dirty. */
+  cleanerCheckpoint(key: LogKey, checkpoint: CleanerCheckpoint | undefined): this {
+    const value = checkpoint === undefined ? undefined : encodeCleanerCheckpoint(checkpoint);
+    this.list.push({ table: cleanerTable, key: encodeLogKey(key), value });
     return this;
   }
 
-  /** Forgets the log altogether. */
+  /** Deletes everything that is saved about the log. */
   remove(key: LogKey): this {
     this.cleanerCheckpoint(key, undefined);
-    this.list.push({ table: records, key: encodeLogKey(key), value: undefined });
+    this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
     this.list.push({
-      table: producers,
+      table: producerTable,
       key: encodeLogKeyAt(key, 0),
       removeTo: encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER),
     });
     return this;
   }
 
-  /** Notes that the files of a deleted log are to go, or that they are gone. */
-  pendingRemoval(key: LogKey, areThere: boolean): this {
+  /** Records whether the files of a deleted log still have to be removed. */
+  pendingRemoval(key: LogKey, isPending: boolean): this {
     this.list.push({
-      table: removed,
+      table: removalTable,
       key: encodeLogKey(key),
-      value: areThere ? empty : undefined,
+      value: isPending ? empty : undefined,
     });
     return this;
   }
 
-  nodeValue(name: string, value: Buffer): this {
-    this.list.push({ table: node, key: Buffer.from(name), value });
+  storageStamp(stamp: Buffer): this {
+    return this.#nodeValue('stamp', stamp);
+  }
+
+  /** Declares all journal blocks below `sequence` obsolete. */
+  journalFloor(sequence: number): this {
+    return this.#nodeValue('journal-floor', encodeNumber(sequence));
+  }
+
+  /** Records how many journal files exist, so that startup can detect a missing one. */
+  journalFileCount(count: number): this {
+    return this.#nodeValue('journal-files', encodeNumber(count));
+  }
+
+  #nodeValue(name: NodeValueName, value: Buffer): this {
+    this.list.push({ table: nodeTable, key: Buffer.from(name), value });
     return this;
   }
 }
 
-/** For a cut below what is compacted: what comes there has older records of its keys below it. */
-export function truncateCleanerCheckpoint(
-  changes: LogChanges,
-  store: LogStore,
-  cut: { readonly key: LogKey; readonly end: number },
-): void {
-  const mark = store.cleanerCheckpoint(cut.key);
-  if (mark !== undefined && mark.cleanedTo > cut.end) changes.cleanerCheckpoint(cut.key, undefined);
-}
-
-/** For the beginning of a log that goes: it was compacted before anything behind it was. */
-export function subtractCleanBytes(
-  changes: LogChanges,
-  store: LogStore,
-  gone: { readonly key: LogKey; readonly bytes: number },
-): void {
-  const mark = store.cleanerCheckpoint(gone.key);
-  if (mark === undefined || gone.bytes === 0) return;
-  const cleanBytes = Math.max(0, mark.cleanBytes - gone.bytes);
-  changes.cleanerCheckpoint(gone.key, { ...mark, cleanBytes });
-}
-
-/**
- * Below where files of the log may go: below its start, and only as far as a snapshot covers their
- * producers which no cut ever goes behind. Elsewhere nothing knows those batches any more (rule B6.4).
- */
-export function removableTo(
-  store: LogStore,
-  log: { readonly key: LogKey; readonly logStartOffset: Offset; readonly highWatermark: Offset },
-): Offset {
-  if (log.logStartOffset === 0) return log.logStartOffset;
-  let covered = 0;
-  for (const end of store.snapshotEnds(log.key)) if (end <= log.highWatermark) covered = end;
-  return covered < log.logStartOffset ? offset(covered) : log.logStartOffset;
-}
-
-/** Reads, and commits in order. */
 export class LogStore {
   readonly #store: KeyValueStore;
-  readonly #watch: IoWatchdog;
+  readonly #watchdog: IoWatchdog;
 
-  constructor(store: KeyValueStore, watch: IoWatchdog) {
+  constructor(store: KeyValueStore, watchdog: IoWatchdog) {
     this.#store = store;
-    this.#watch = watch;
+    this.#watchdog = watchdog;
   }
 
   commit(changes: LogChanges): Promise<void> {
-    return this.#watch.watch(this.#store.commit(changes.list));
+    return this.#watchdog.watch(this.#store.commit(changes.list));
   }
 
-  /** The record; `damaged` if there is one that cannot be trusted. */
+  /** Returns `'damaged'` if the metadata exists but is corrupt. */
   metadata(key: LogKey): LogMetadata | undefined | 'damaged' {
-    const value = this.#store.get(records, encodeLogKey(key));
+    const value = this.#store.get(metadataTable, encodeLogKey(key));
     return value === undefined ? undefined : (decodeLogMetadata(value) ?? 'damaged');
   }
 
-  /** How far the log is compacted; undefined: not at all, or that is not known. */
+  /** Undefined if the log was never compacted or the checkpoint is corrupt. */
   cleanerCheckpoint(key: LogKey): CleanerCheckpoint | undefined {
-    const value = this.#store.get(compactions, encodeLogKey(key));
-    return value === undefined ? undefined : decodeCompactionMark(value);
+    const value = this.#store.get(cleanerTable, encodeLogKey(key));
+    return value === undefined ? undefined : decodeCleanerCheckpoint(value);
   }
 
-  /** All logs that exist, in order of their keys. */
+  /** Discards a checkpoint above the truncation point `end`, since new records there are dirty. */
+  truncateCleanerCheckpoint(changes: LogChanges, key: LogKey, end: number): void {
+    const checkpoint = this.cleanerCheckpoint(key);
+    if (checkpoint !== undefined && checkpoint.cleanedTo > end)
+      changes.cleanerCheckpoint(key, undefined);
+  }
+
+  /** Accounts for `bytes` deleted from the start of the log, which is the part cleaned first. */
+  subtractCleanBytes(changes: LogChanges, key: LogKey, bytes: number): void {
+    const checkpoint = this.cleanerCheckpoint(key);
+    if (checkpoint === undefined || bytes === 0) return;
+    const cleanBytes = Math.max(0, checkpoint.cleanBytes - bytes);
+    changes.cleanerCheckpoint(key, { ...checkpoint, cleanBytes });
+  }
+
+  /** All logs, in key order. */
   *keys(): Iterable<LogKey> {
-    for (const entry of this.#store.range(records, {})) yield decodeLogKey(entry.key);
+    for (const entry of this.#store.range(metadataTable, {})) yield decodeLogKey(entry.key);
   }
 
-  /** The logs that were written to since their records were made: the ones that a start recovers. */
+  /** The logs whose active flag is set. */
   activeKeys(): LogKey[] {
-    return [...this.#store.range(actives, {})].map((entry) => decodeLogKey(entry.key));
+    return [...this.#store.range(activeTable, {})].map((entry) => decodeLogKey(entry.key));
   }
 
-  /** Deleted logs of which files may be left. */
+  /** Deleted logs whose files may still exist. */
   pendingRemovals(): LogKey[] {
-    return [...this.#store.range(removed, {})].map((entry) => decodeLogKey(entry.key));
+    return [...this.#store.range(removalTable, {})].map((entry) => decodeLogKey(entry.key));
   }
 
-  /** Logs whose record cannot be trusted: their files are all that is known of them. */
+  /** The logs whose metadata is corrupt. */
   damagedKeys(): LogKey[] {
-    return [...this.#store.range(records, {})]
+    return [...this.#store.range(metadataTable, {})]
       .filter(({ value }) => decodeLogMetadata(value) === undefined)
       .map(({ key }) => decodeLogKey(key));
   }
 
-  /** The latest intact snapshot that covers nothing above `end`. */
+  /** The latest intact producer snapshot that ends at or below `end`. */
   producersAt(key: LogKey, end: number): ProducerSnapshot | undefined {
-    // A log at rest has one at its end, and thousands may wake in one turn: a range costs far more.
-    const atEnd = this.#store.get(producers, encodeLogKeyAt(key, end));
+    // Try a point lookup first. An idle log has a snapshot at its end, thousands of logs may load
+    // in one tick, and a range scan costs far more.
+    const atEnd = this.#store.get(producerTable, encodeLogKeyAt(key, end));
     const exact = atEnd && decodeProducers(atEnd);
     if (exact !== undefined || end === 0) return exact;
     const range = { from: encodeLogKeyAt(key, 0), to: encodeLogKeyAt(key, end + 1), reverse: true };
-    for (const entry of this.#store.range(producers, range)) {
+    for (const entry of this.#store.range(producerTable, range)) {
       const snapshot = decodeProducers(entry.value);
       if (snapshot !== undefined) return snapshot;
     }
     return undefined;
   }
 
-  /** End offsets of the snapshots of a log, rising. */
+  /** The end offsets of a log's producer snapshots, ascending. */
   snapshotEnds(key: LogKey): number[] {
     const to = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
     const range = { from: encodeLogKeyAt(key, 0), to };
-    return [...this.#store.range(producers, range)].map((entry) => readInt64(entry.key, 20) ?? 0);
+    return [...this.#store.range(producerTable, range)].map(
+      (entry) => readInt64(entry.key, 20) ?? 0,
+    );
   }
 
-  nodeValue(name: string): Buffer | undefined {
-    return this.#store.get(node, Buffer.from(name));
+  /** The highest snapshot end at or below `limit`, or 0 if there is none. */
+  latestSnapshotEnd(key: LogKey, limit: number): number {
+    return this.snapshotEnds(key).findLast((end) => end <= limit) ?? 0;
   }
+
+  /**
+   * The offset below which segment files may be deleted. They must lie below the log start offset,
+   * and a snapshot at or below the high watermark must cover their producers (rule B6.4).
+   */
+  removableTo(key: LogKey, logStartOffset: Offset, highWatermark: Offset): Offset {
+    if (logStartOffset === 0) return logStartOffset;
+    return offset(Math.min(logStartOffset, this.latestSnapshotEnd(key, highWatermark)));
+  }
+
+  storageStamp(): Buffer | undefined {
+    return this.#nodeValue('stamp');
+  }
+
+  journalFloor(): number {
+    return decodeNumber(this.#nodeValue('journal-floor')) ?? 1;
+  }
+
+  journalFileCount(): number {
+    return decodeNumber(this.#nodeValue('journal-files')) ?? 0;
+  }
+
+  #nodeValue(name: NodeValueName): Buffer | undefined {
+    return this.#store.get(nodeTable, Buffer.from(name));
+  }
+}
+
+function encodeNumber(value: number): Buffer {
+  const bytes = Buffer.alloc(8);
+  writeInt64(bytes, value, 0);
+  return bytes;
+}
+
+function decodeNumber(bytes: Buffer | undefined): number | undefined {
+  return bytes && readInt64(bytes, 0);
 }

@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
-import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../proto/records/batch-header.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { PartitionRange } from './read-record.ts';
 

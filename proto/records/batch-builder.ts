@@ -1,9 +1,6 @@
 /**
- * Builds one batch: as long as its memory lasts, every record's bytes are copied once, into the place they
- * keep. No object is kept for a record, and a record that does not fit leaves the batch as it was.
- *
- * Invariants: (1) the first `end` bytes are a whole batch but for its head; (2) end <= bytesMax after every
- * append; (3) offset deltas are 0, 1, 2, …
+ * Builds one record batch. Records are encoded directly into the batch's memory, with no object per
+ * record. A record that does not fit leaves the batch unchanged.
  */
 import { invariant } from '../model/invariant.ts';
 import { batchHeaderBytes, batchMagic, batchPrefixBytes, layout } from './batch-layout.ts';
@@ -17,21 +14,20 @@ import {
   RecordWriter,
 } from './record-writer.ts';
 
-/** Sizes of a batch under construction. */
 export interface BatchBuilderOptions {
-  /** Largest batch, uncompressed. */
+  /** The maximum uncompressed size of the batch. */
   readonly maxBytes: number;
-  /** What to allocate at first: the expected size. More is taken as needed. */
+  /** The size of the initial allocation. The batch grows as needed. */
   readonly expectedBytes?: number;
-  /** To begin with, instead of allocating; larger than the head of a batch. */
+  /** A buffer to use instead of the initial allocation. Must be larger than a batch header. */
   readonly memory?: Buffer | undefined;
-  /** Gives more memory to a batch that outgrows what it has, and takes back what it leaves. */
+  /** Supplies more memory as the batch grows. */
   readonly allocator?: BufferAllocator | undefined;
 }
 
-/** What is known only when the batch is sent. */
+/** The settings that are known only when the batch is sent. */
 export interface BatchSeal {
-  /** -1 for a producer that is not idempotent, and then -1 for the other two. */
+  /** For a non-idempotent producer, this and the next two fields are -1. */
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
@@ -42,46 +38,47 @@ export interface BatchSeal {
 /** The seal of a producer that is not idempotent. */
 export const unsequenced: BatchSeal = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 
-const bytesExpectedDefault = 16 * 1024;
-/** Attributes, two deltas and the header count of an ordinary record. */
-const deltaBytesExpected = 6;
+const defaultExpectedBytes = 16 * 1024;
+/** The typical size of a record's attributes, two deltas and header count. */
+const typicalOverheadBytes = 6;
 const lowRange = 2 ** 27;
 
-/** One object with its writer: where a thousand are open, each that a record touches has left the caches. */
+/**
+ * Extends its writer instead of holding one: with many open batches, each object is a cache miss.
+ */
 export class BatchBuilder extends RecordWriter {
-  private readonly bytesMax: number;
-  /** Behind the last whole record: what the writer has put there since is none. */
+  private readonly maxBytes: number;
+  /** The end of the last accepted record. Anything after it belongs to a rejected one. */
   private end: number = batchHeaderBytes;
   private count = 0;
-  /** The base timestamp, as two small numbers: a large one would be an object of its own. */
+  /** The base timestamp, split into two small integers because V8 would box a large number. */
   private baseHigh = 0;
   private baseLow = 0;
-  private timestampDeltaMax = 0;
+  private maxTimestampDelta = 0;
   private isSealed = false;
 
   constructor(options: BatchBuilderOptions) {
-    super(options.memory ?? memoryFor(options), batchHeaderBytes, options.allocator);
-    this.bytesMax = options.maxBytes;
+    super(options.memory ?? allocateInitial(options), batchHeaderBytes, options.allocator);
+    this.maxBytes = options.maxBytes;
   }
 
-  /** Records so far. */
   get recordCount(): number {
     return this.count;
   }
 
-  /** Bytes of the batch so far, uncompressed. */
+  /** The current uncompressed size. */
   get byteLength(): number {
     return this.end;
   }
 
-  /** Once it is sealed: what its plain bytes lie in, whole. */
+  /** After sealing, the whole buffer that backs the uncompressed batch. */
   get memory(): Buffer {
     return this.bytes;
   }
 
   /**
-   * Appends a record; false if it does not fit, and then nothing has changed. One that does not fit
-   * an empty batch is too large for the topic. `timestamp`: milliseconds, a safe integer from 0.
+   * Appends a record, or returns false if it does not fit. If it does not fit an empty batch, it is
+   * too large for the topic. `timestamp` is in milliseconds.
    */
   append(
     timestamp: number,
@@ -89,45 +86,48 @@ export class BatchBuilder extends RecordWriter {
     value: RecordBytes,
     headers?: RecordHeaders,
   ): boolean {
-    invariant(!this.isSealed, 'a sealed batch takes no more records');
-    invariant(Number.isSafeInteger(timestamp) && timestamp >= 0, 'a timestamp is a whole number');
-    const least = leastBytes(key) + leastBytes(value);
-    if (this.end + least > this.bytesMax) return false;
+    invariant(!this.isSealed, 'cannot append to a sealed batch');
+    invariant(
+      Number.isSafeInteger(timestamp) && timestamp >= 0,
+      'a timestamp must be a non-negative integer',
+    );
+    const minBytes = minFieldBytes(key) + minFieldBytes(value);
+    if (this.end + minBytes > this.maxBytes) return false;
     if (this.count === 0) {
       this.baseHigh = Math.floor(timestamp / lowRange) | 0;
       this.baseLow = (timestamp % lowRange) | 0;
     }
-    // Whole already. Without this the engine takes the difference of two large numbers for a fraction.
+    // Already an integer, but V8 would represent the difference of two large numbers as a double.
     const timestampDelta = Math.trunc(timestamp - this.baseTimestamp);
-    this.cutTo(this.end);
-    this.begin(timestampDelta, this.count, least + deltaBytesExpected);
+    this.rewindTo(this.end);
+    this.begin(timestampDelta, this.count, minBytes + typicalOverheadBytes);
     this.field(key);
     this.field(value);
     this.headers(headers);
     this.finish();
-    if (this.length > this.bytesMax) return false;
+    if (this.length > this.maxBytes) return false;
     this.end = this.length;
-    if (timestampDelta > this.timestampDeltaMax) this.timestampDeltaMax = timestampDelta;
+    if (timestampDelta > this.maxTimestampDelta) this.maxTimestampDelta = timestampDelta;
     this.count++;
     return true;
   }
 
-  /** The whole batch, with base offset 0 and leader epoch -1. Ends the builder. */
+  /** Finishes the batch, with base offset 0 and leader epoch -1. The builder cannot be reused. */
   seal(seal: BatchSeal = unsequenced): Buffer {
-    invariant(this.count > 0 && !this.isSealed, 'a batch is sealed once and is not empty');
+    invariant(this.count > 0 && !this.isSealed, 'only a non-empty, unsealed batch can be sealed');
     this.isSealed = true;
-    this.cutTo(this.end);
-    const plain = this.joined();
-    const packed = seal.codec?.compress(plain.subarray(batchHeaderBytes));
+    this.rewindTo(this.end);
+    const plain = this.joinChunks();
+    const compressed = seal.codec?.compress(plain.subarray(batchHeaderBytes));
     if (
       seal.codec === undefined ||
-      packed === undefined ||
-      packed.length >= plain.length - batchHeaderBytes
+      compressed === undefined ||
+      compressed.length >= plain.length - batchHeaderBytes
     ) {
       return this.writeHeader(plain, 0, seal);
     }
-    const batch = Buffer.allocUnsafe(batchHeaderBytes + packed.length);
-    batch.set(packed, batchHeaderBytes);
+    const batch = Buffer.allocUnsafe(batchHeaderBytes + compressed.length);
+    batch.set(compressed, batchHeaderBytes);
     return this.writeHeader(batch, seal.codec.id, seal);
   }
 
@@ -143,7 +143,7 @@ export class BatchBuilder extends RecordWriter {
     batch.writeInt16BE(attributes, layout.attributes);
     batch.writeInt32BE(this.count - 1, layout.lastOffsetDelta);
     writeInt64(batch, this.baseTimestamp, layout.baseTimestamp);
-    writeInt64(batch, this.baseTimestamp + this.timestampDeltaMax, layout.maxTimestamp);
+    writeInt64(batch, this.baseTimestamp + this.maxTimestampDelta, layout.maxTimestamp);
     writeInt64(batch, seal.producerId, layout.producerId);
     batch.writeInt16BE(seal.producerEpoch, layout.producerEpoch);
     batch.writeInt32BE(seal.baseSequence, layout.baseSequence);
@@ -153,14 +153,14 @@ export class BatchBuilder extends RecordWriter {
   }
 }
 
-function memoryFor({
-  expectedBytes: bytesExpected = bytesExpectedDefault,
-  maxBytes: bytesMax,
+function allocateInitial({
+  expectedBytes: expectedBytes = defaultExpectedBytes,
+  maxBytes: maxBytes,
 }: BatchBuilderOptions): Buffer {
-  return Buffer.allocUnsafeSlow(Math.max(batchHeaderBytes, Math.min(bytesExpected, bytesMax)));
+  return Buffer.allocUnsafeSlow(Math.max(batchHeaderBytes, Math.min(expectedBytes, maxBytes)));
 }
 
-/** A lower bound, so that a hopeless record is refused before any of it is copied. */
-function leastBytes(source: RecordBytes): number {
+/** A lower bound, used to reject an oversized record before copying any of it. */
+function minFieldBytes(source: RecordBytes): number {
   return source === null || source === undefined ? 1 : source.length + 1;
 }

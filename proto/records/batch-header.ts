@@ -1,14 +1,16 @@
 /**
- * The head of a batch, read without touching its records: all that a broker ever reads.
+ * Reads and stamps batch headers without decoding any records.
  *
- * Invariants of a `BatchHeader`: (1) the whole batch lies between `at` and `at + byteLength` of the
- * bytes it was read from; (2) its numbers are exact and its last offset is a safe integer;
- * (3) 0 <= recordCount <= lastOffsetDelta + 1, since compaction leaves gaps and even empty batches.
- * The checksum is a separate question: `crcMatches`.
+ * A `BatchHeader` guarantees that:
+ * - the whole batch lies within the buffer, from `at` to `at + byteLength`;
+ * - all its numbers, including the last offset, are safe integers;
+ * - 0 <= recordCount <= lastOffsetDelta + 1, since compaction leaves gaps and empty batches.
+ *
+ * `readBatchHeader` does not verify the checksum. Use `crcMatches` or `nextBatch` for that.
  */
 import { limits } from '../model/limits.ts';
-import { type Offset, offset } from '../model/offset.ts';
-import { type BatchError, batchError } from './batch-fault.ts';
+import { type LeaderEpoch, type Offset, offset } from '../model/offset.ts';
+import { type BatchError, batchError } from './batch-error.ts';
 import {
   attributeBits,
   batchHeaderBytes,
@@ -19,16 +21,16 @@ import {
 } from './batch-layout.ts';
 import { type CompressionId, isCompressionId } from './compression-id.ts';
 import { crc32c } from './crc32c.ts';
-import { readInt64 } from './int64.ts';
+import { readInt64, writeInt64 } from './int64.ts';
 
 export interface BatchHeader {
   readonly kind: 'batch';
   /** Position of the batch in the bytes it was read from. */
   readonly at: number;
-  /** All of the batch, its head included. */
+  /** The size of the batch, including its header. */
   readonly byteLength: number;
   readonly baseOffset: Offset;
-  /** Offset of the last record, inclusive; of the last one that was, in a compacted batch. */
+  /** Inclusive. Compaction does not change it, even if it removes the last record. */
   readonly lastOffset: Offset;
   readonly lastOffsetDelta: number;
   /** -1 or whatever a client wrote, until a leader has stamped the batch. */
@@ -49,11 +51,11 @@ export interface BatchHeader {
 export interface TornBatch {
   readonly kind: 'torn';
   readonly at: number;
-  /** Bytes that the batch needs from `at`; of its first fields alone if even those are cut. */
+  /** The batch's full size, or the header size if even the length field is incomplete. */
   readonly bytesNeeded: number;
 }
 
-/** Reads the head of the batch at a position. Nothing from `end` on is looked at. */
+/** Reads the header of the batch at byte `at`, never reading at or beyond `end`. */
 export function readBatchHeader(
   bytes: Buffer,
   at: number,
@@ -62,17 +64,19 @@ export function readBatchHeader(
   if (end - at < layout.leaderEpoch) return { kind: 'torn', at, bytesNeeded: batchHeaderBytes };
   const byteLength = bytes.readInt32BE(at + layout.batchLength) + batchPrefixBytes;
   if (byteLength < batchHeaderBytes || byteLength > limits.maxBatchBytes) {
-    return batchError('CORRUPT_BATCH', `a batch length of ${byteLength} bytes`);
+    return batchError('CORRUPT_BATCH', `invalid batch length of ${byteLength} bytes`);
   }
-  // The magic comes first of all that is not a length: a foreign format has other fields behind it.
+  // Check the magic byte first, because other format versions have different fields after it.
   if (end - at > layout.magic && bytes[at + layout.magic] !== batchMagic) {
-    return batchError('CORRUPT_BATCH', `magic ${bytes[at + layout.magic]} is not 2`);
+    return batchError(
+      'CORRUPT_BATCH',
+      `unsupported magic byte ${bytes[at + layout.magic]}; expected 2`,
+    );
   }
   if (byteLength > end - at) return { kind: 'torn', at, bytesNeeded: byteLength };
   return readWholeHeader(bytes, at, byteLength);
 }
 
-/** True if the checksum covers these bytes. */
 export function crcMatches(bytes: Buffer, header: BatchHeader): boolean {
   const covered = bytes.subarray(header.at + layout.attributes, header.at + header.byteLength);
   return crc32c(covered) === header.crc;
@@ -88,23 +92,25 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
   const attributes = bytes.readUInt16BE(at + layout.attributes);
   const compression = attributes & attributeBits.codec;
 
-  if (baseOffset === undefined || baseOffset < 0) return corrupt('a base offset out of range');
-  if (producerId === undefined) return corrupt('a producer id out of range');
+  if (baseOffset === undefined || baseOffset < 0) return corrupt('base offset is out of range');
+  if (producerId === undefined) return corrupt('producer ID is out of range');
   if (baseTimestamp === undefined || maxTimestamp === undefined) {
-    return batchError('INVALID_TIMESTAMP', 'a timestamp beyond 2^53 - 1');
+    return batchError('INVALID_TIMESTAMP', 'timestamp exceeds 2^53 - 1');
   }
-  if (lastOffsetDelta < 0) return corrupt(`a last offset delta of ${lastOffsetDelta}`);
+  if (lastOffsetDelta < 0) return corrupt(`last offset delta ${lastOffsetDelta} is negative`);
   if (!Number.isSafeInteger(baseOffset + lastOffsetDelta + 1)) {
-    return corrupt('a last offset out of range');
+    return corrupt('last offset is out of range');
   }
   if (recordCount < 0 || recordCount > lastOffsetDelta + 1) {
-    return corrupt(`${recordCount} records with a last offset delta of ${lastOffsetDelta}`);
+    return corrupt(
+      `record count ${recordCount} is inconsistent with last offset delta ${lastOffsetDelta}`,
+    );
   }
   if (!isCompressionId(compression)) {
-    return batchError('UNSUPPORTED_COMPRESSION', `compression codec ${compression} is not known`);
+    return batchError('UNSUPPORTED_COMPRESSION', `unknown compression codec ${compression}`);
   }
   if (compression === 0 && recordCount * minRecordBytes > byteLength - batchHeaderBytes) {
-    return corrupt(`${recordCount} records do not fit ${byteLength} bytes`);
+    return corrupt(`${recordCount} records cannot fit in a batch of ${byteLength} bytes`);
   }
   return {
     kind: 'batch',
@@ -128,4 +134,50 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
 
 function corrupt(reason: string): BatchError {
   return batchError('CORRUPT_BATCH', reason);
+}
+
+/** There are no more bytes. */
+export interface ScanEnd {
+  readonly kind: 'end';
+}
+
+/** A corrupt batch, unlike a torn one, cannot be explained by a partial write or read. */
+export interface DamagedBatch {
+  readonly kind: 'damaged';
+  readonly at: number;
+  readonly error: BatchError;
+}
+
+export type ScanStep = BatchHeader | TornBatch | DamagedBatch | ScanEnd;
+
+const scanEnd: ScanEnd = { kind: 'end' };
+
+/**
+ * Reads and verifies one of several consecutive batches. The next starts at `at + byteLength`. A
+ * corrupt length can look like a torn batch, so file readers must also check what follows.
+ */
+export function nextBatch(bytes: Buffer, at: number, end: number = bytes.length): ScanStep {
+  if (at >= end) return scanEnd;
+  const header = readBatchHeader(bytes, at, end);
+  switch (header.kind) {
+    case 'torn':
+      return header;
+    case 'error':
+      return { kind: 'damaged', at, error: header };
+    case 'batch':
+      if (crcMatches(bytes, header)) return header;
+      return { kind: 'damaged', at, error: batchError('CORRUPT_BATCH', 'checksum mismatch') };
+  }
+}
+
+/** The fields that the leader assigns on append. */
+export interface BatchStamp {
+  readonly baseOffset: Offset;
+  readonly leaderEpoch: LeaderEpoch;
+}
+
+/** Stamps the batch in place. The checksum does not cover these fields, so it stays valid. */
+export function stampBatch(bytes: Buffer, at: number, stamp: BatchStamp): void {
+  writeInt64(bytes, stamp.baseOffset, at + layout.baseOffset);
+  bytes.writeInt32BE(stamp.leaderEpoch, at + layout.leaderEpoch);
 }

@@ -49,16 +49,14 @@ export const layout = {
   records: 61,
 } as const;
 
-/** Bytes of a batch without its records. */
 export const batchHeaderBytes = layout.records;
 
-/** Bytes of a batch that `batchLength` does not count: itself and what stands before it. */
+/** The bytes that `batchLength` does not count: the base offset and the length field itself. */
 export const batchPrefixBytes = layout.leaderEpoch;
 
-/** The one format that is read and written. */
+/** The only supported format version. */
 export const batchMagic = 2;
 
-/** Bits of the attributes. */
 export const attributeBits = {
   codec: 0b111,
   logAppendTime: 1 << 3,
@@ -67,5 +65,5 @@ export const attributeBits = {
   deleteHorizon: 1 << 6,
 } as const;
 
-/** The least record: attributes, two deltas, null key, null value and no headers, after its length. */
+/** The size of a record with a null key, a null value and no headers. */
 export const minRecordBytes = 7;

@@ -1,17 +1,15 @@
-/**
- * A bounded walk over bytes. It never reads at or beyond `end` and never throws: the first thing
- * that is wrong sets `fault`, after which every read answers 0 and does not move. Callers read a
- * whole record and then look at `fault` once.
- */
 const twoTo28 = 2 ** 28;
 
+/**
+ * A bounds-checked reader that never throws. The first problem sets `error`, after which every read
+ * returns 0 without advancing. Callers can read a whole record and check `error` once.
+ */
 export class ByteReader {
   readonly bytes: Uint8Array;
   /** Position of the next byte, never beyond `end`. */
   at: number;
   /** Exclusive bound; a caller may narrow it to one record and widen it again. */
   end: number;
-  /** What was wrong first. */
   error: string | undefined = undefined;
 
   constructor(bytes: Uint8Array, from: number, to: number) {
@@ -21,14 +19,14 @@ export class ByteReader {
   }
 
   byte(): number {
-    if (this.at >= this.end) return this.fail('a field runs past the end');
+    if (this.at >= this.end) return this.fail('a field runs past the end of the data');
     return this.bytes[this.at++] as number;
   }
 
   /** A zigzag varint: 32 bits, at most 5 bytes, in its shortest form. */
   varint(): number {
     const at = this.at;
-    if (at >= this.end) return this.fail('a varint runs past the end');
+    if (at >= this.end) return this.fail('a varint runs past the end of the data');
     const first = this.bytes[at] as number;
     if (first < 0x80) {
       this.at = at + 1;
@@ -40,7 +38,7 @@ export class ByteReader {
   /** A zigzag varlong: 64 bits, at most 10 bytes, in its shortest form, and a safe integer. */
   varlong(): number {
     const at = this.at;
-    if (at >= this.end) return this.fail('a varlong runs past the end');
+    if (at >= this.end) return this.fail('a varlong runs past the end of the data');
     const first = this.bytes[at] as number;
     if (first < 0x80) {
       this.at = at + 1;
@@ -49,10 +47,9 @@ export class ByteReader {
     return this.longVarlong();
   }
 
-  /** Moves over `count` bytes; negative or too many is a fault. */
   skip(count: number): void {
     if (count < 0 || count > this.end - this.at) {
-      this.fail(count < 0 ? 'a negative length' : 'a length beyond the end');
+      this.fail(count < 0 ? 'length is negative' : 'length exceeds the remaining bytes');
       return;
     }
     this.at += count;
@@ -71,29 +68,29 @@ export class ByteReader {
     let half = (byte & 0x7f) >>> 1; // The zigzag form without its sign bit.
     for (let scale = 64; byte >= 0x80; scale *= 0x80) {
       byte = this.byte();
-      if (this.at - start > 10) return this.fail('a varlong of more than 10 bytes');
-      half += (byte & 0x7f) * scale; // Inexact only beyond 2^53, and then refused.
+      if (this.at - start > 10) return this.fail('varlong is longer than 10 bytes');
+      half += (byte & 0x7f) * scale; // Inexact only above 2^53, which is rejected.
     }
-    if (byte === 0) return this.fail('a varlong with needless bytes');
+    if (byte === 0) return this.fail('varlong is not minimally encoded');
     const value = isNegative ? -half - 1 : half;
-    return Number.isSafeInteger(value) ? value : this.fail('a number beyond 2^53 - 1');
+    return Number.isSafeInteger(value) ? value : this.fail('varlong exceeds 2^53 - 1');
   }
 
   private longVarint(low: number, from: number): number {
     let value = low;
     let at = from;
     for (let shift = 7; shift < 35; shift += 7) {
-      if (at >= this.end) return this.fail('a varint runs past the end');
+      if (at >= this.end) return this.fail('a varint runs past the end of the data');
       const byte = this.bytes[at++] as number;
-      if (shift === 28 && byte > 0x0f) return this.fail('a varint of more than 32 bits');
+      if (shift === 28 && byte > 0x0f) return this.fail('varint exceeds 32 bits');
       value += shift === 28 ? byte * twoTo28 : byte << shift;
       if (byte < 0x80) {
-        if (byte === 0) return this.fail('a varint with needless bytes');
+        if (byte === 0) return this.fail('varint is not minimally encoded');
         this.at = at;
         return (value >>> 1) ^ -(value & 1);
       }
       value -= 0x80 << shift;
     }
-    return this.fail('a varint of more than 5 bytes');
+    return this.fail('varint is longer than 5 bytes');
   }
 }

@@ -1,27 +1,27 @@
 /**
- * Views of a few bytes of a batch, as Buffers. `subarray` spends three times as long on its arguments
- * as on the view; the class behind Buffer, which its species names, makes the same object at once.
+ * Creates Buffer views cheaply. `subarray` spends three times as long checking its arguments as
+ * creating the view, so this calls Buffer's internal class, found through `Symbol.species`.
  */
 type ViewClass = new (memory: ArrayBufferLike, byteOffset: number, length: number) => Buffer;
 
-const ViewOfBuffer = findViewClass();
+const BufferView = findViewClass();
 
 /** A Buffer over `length` bytes of `memory`, sharing them. */
-export function viewOf(memory: ArrayBufferLike, byteOffset: number, length: number): Buffer {
-  return new ViewOfBuffer(memory, byteOffset, length);
+export function createView(memory: ArrayBufferLike, byteOffset: number, length: number): Buffer {
+  return new BufferView(memory, byteOffset, length);
 }
 
-/** Buffer's species where it makes Buffers, otherwise a class that goes the documented way. */
+/** Falls back to the public API if the species constructor does not produce Buffers. */
 function findViewClass(): ViewClass {
   const species = (Buffer as unknown as { [Symbol.species]?: unknown })[Symbol.species];
   if (typeof species === 'function') {
-    const made: unknown = Reflect.construct(species, [new ArrayBuffer(4), 1, 2]);
-    if (Buffer.isBuffer(made) && made.length === 2) return species as ViewClass;
+    const probe: unknown = Reflect.construct(species, [new ArrayBuffer(4), 1, 2]);
+    if (Buffer.isBuffer(probe) && probe.length === 2) return species as ViewClass;
   }
-  return viewByDocumentedWay as unknown as ViewClass;
+  return fallbackView as unknown as ViewClass;
 }
 
-/** Called with `new`; the object that it returns takes the place of the new one. */
-function viewByDocumentedWay(memory: ArrayBufferLike, at: number, length: number): Buffer {
+/** Works as a constructor, because `new` yields the object that a function returns. */
+function fallbackView(memory: ArrayBufferLike, at: number, length: number): Buffer {
   return Buffer.from(memory, at, length);
 }

@@ -1,4 +1,4 @@
-/** Batches without records, as compaction leaves them: a span of offsets that is known to hold nothing. */
+/** Batches without records. Compaction leaves them so that a log's offsets have no gaps. */
 import { batchHeaderBytes, batchMagic, batchPrefixBytes, layout } from './batch-layout.ts';
 import { crc32c } from './crc32c.ts';
 import { readInt64, writeInt64 } from './int64.ts';
@@ -25,20 +25,20 @@ export function emptyBatch(span: EmptySpan): Buffer {
   writeInt64(bytes, -1, layout.producerId);
   bytes.writeInt16BE(-1, layout.producerEpoch);
   bytes.writeInt32BE(-1, layout.baseSequence);
-  return sealed(bytes);
+  return withCrc(bytes);
 }
 
-/** The part of an empty batch that begins at an offset inside it. */
+/** Returns a copy of an empty batch that starts at offset `from` within it. */
 export function sliceEmptyBatch(batch: Buffer, from: number): Buffer {
   const bytes = Buffer.from(batch);
   const base = readInt64(bytes, layout.baseOffset) ?? from;
   const delta = bytes.readInt32BE(layout.lastOffsetDelta);
   writeInt64(bytes, from, layout.baseOffset);
   bytes.writeInt32BE(base + delta - from, layout.lastOffsetDelta);
-  return sealed(bytes);
+  return withCrc(bytes);
 }
 
-function sealed(bytes: Buffer): Buffer {
+function withCrc(bytes: Buffer): Buffer {
   bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
   return bytes;
 }

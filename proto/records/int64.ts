@@ -1,17 +1,15 @@
-/**
- * 64-bit fields as exact numbers. What does not fit 2^53 - 1 is refused, never rounded (row F17).
- */
+/** 64-bit fields as JavaScript numbers. Unsafe integers are rejected, never rounded. */
 const twoTo32 = 2 ** 32;
-/** The high words of all whole numbers from -(2^53) to 2^53 - 1. */
-const highWordMax = 2 ** 21 - 1;
-const highWordMin = -(2 ** 21);
+/** The range of the high word for integers from -(2^53) to 2^53 - 1. */
+const maxHighWord = 2 ** 21 - 1;
+const minHighWord = -(2 ** 21);
 
 /** The signed 64-bit field at a position; undefined if it is not a safe integer. */
 export function readInt64(bytes: Buffer, at: number): number | undefined {
   const high = bytes.readInt32BE(at);
-  if (high > highWordMax || high < highWordMin) return undefined;
+  if (high > maxHighWord || high < minHighWord) return undefined;
   const low = bytes.readUInt32BE(at + 4);
-  // What was multiplied by 2^32 is a float to the engine, and an object of its own in each field that keeps it.
+  // Skip the multiplication if possible. V8 treats its result as a double, boxed in every field.
   if (high === 0) return low;
   const value = high * twoTo32 + low;
   return Number.isSafeInteger(value) ? value : undefined;

@@ -1,28 +1,29 @@
 /**
- * From a batch to its records: decompression within bounds, then the structure of all records. The
- * checksum was verified by `nextBatch`, which found the batch; the cursor that comes out cannot fail.
+ * Decompresses a batch and validates the structure of its records: lengths within bounds, minimal
+ * varints, increasing offsets, the declared record count and no trailing bytes. Validating up front
+ * means that a consumer gets either all of a batch's records or none.
  */
-import type { BatchError } from './batch-fault.ts';
+import { type BatchError, batchError } from './batch-error.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { layout } from './batch-layout.ts';
+import { ByteReader } from './byte-reader.ts';
 import { decompress } from './compression/codecs.ts';
-import { findRecordFault, type RecordSpan } from './record-check.ts';
-import { RecordCursor } from './record-cursor.ts';
+import { RecordCursor, type RecordSpan } from './record-cursor.ts';
 
 /**
- * Opens a batch that `nextBatch` found in the same bytes. A codec other than none and gzip must have
- * been loaded before (`loadCompression`).
+ * Returns a cursor over the records of a batch whose checksum `nextBatch` has verified. Codecs
+ * other than gzip must first be loaded with `loadCompression`.
  */
 export function openBatch(bytes: Buffer, header: BatchHeader): RecordCursor | BatchError {
   const span = validateRecords(bytes, header);
   return 'kind' in span ? span : new RecordCursor(header, span);
 }
 
-/** Where the uncompressed records of a batch lie, their structure checked; the same conditions hold. */
+/** Like `openBatch`, but returns the byte range of the uncompressed records. */
 export function validateRecords(bytes: Buffer, header: BatchHeader): RecordSpan | BatchError {
   const span = recordSpan(bytes, header);
   if ('kind' in span) return span;
-  return findRecordFault(header, span) ?? span;
+  return findRecordError(header, span) ?? span;
 }
 
 function recordSpan(bytes: Buffer, header: BatchHeader): RecordSpan | BatchError {
@@ -31,4 +32,65 @@ function recordSpan(bytes: Buffer, header: BatchHeader): RecordSpan | BatchError
   if (header.compression === 0) return { bytes, from, to };
   const records = decompress(header.compression, bytes.subarray(from, to));
   return Buffer.isBuffer(records) ? { bytes: records, from: 0, to: records.length } : records;
+}
+
+function findRecordError(header: BatchHeader, span: RecordSpan): BatchError | undefined {
+  const reader = new ByteReader(span.bytes, span.from, span.to);
+  let lastDelta = -1;
+  for (let index = 0; index < header.recordCount; index++) {
+    const length = reader.varint();
+    const end = reader.at + length;
+    if (length < 0 || end > span.to) reader.fail(`invalid record length ${length}`);
+    else reader.end = end;
+
+    const delta = checkRecord(reader, header);
+    if (reader.error !== undefined) return invalidRecord(index, reader.error);
+    if (reader.at !== end) return invalidRecord(index, 'unexpected bytes after the headers');
+    if (delta <= lastDelta || delta > header.lastOffsetDelta) {
+      return invalidRecord(
+        index,
+        `offset delta ${delta} is out of order or out of range (previous: ${lastDelta})`,
+      );
+    }
+    lastDelta = delta;
+    reader.end = span.to;
+  }
+  return reader.at === span.to
+    ? undefined
+    : invalidRecord(header.recordCount, 'unexpected bytes after the last record');
+}
+
+/** Validates the fields after a record's length and returns its offset delta. */
+function checkRecord(reader: ByteReader, header: BatchHeader): number {
+  if (reader.byte() !== 0) reader.fail('record attributes must be 0');
+  const timestamp = header.baseTimestamp + reader.varlong();
+  if (!Number.isSafeInteger(timestamp)) reader.fail('timestamp exceeds 2^53 - 1');
+  const delta = reader.varint();
+  skipNullable(reader);
+  skipNullable(reader);
+  checkHeaders(reader);
+  return delta;
+}
+
+function checkHeaders(reader: ByteReader): void {
+  const count = reader.varint();
+  // A header takes at least two bytes, which bounds the untrusted count.
+  if (count < 0 || count > (reader.end - reader.at) / 2) {
+    reader.fail(`invalid header count ${count}`);
+    return;
+  }
+  for (let left = count; left > 0 && reader.error === undefined; left--) {
+    reader.skip(reader.varint());
+    skipNullable(reader);
+  }
+}
+
+/** Skips a length-prefixed field, where a length of -1 means null. */
+function skipNullable(reader: ByteReader): void {
+  const length = reader.varint();
+  if (length !== -1) reader.skip(length);
+}
+
+function invalidRecord(index: number, reason: string): BatchError {
+  return batchError('INVALID_RECORD', `record ${index} of the batch: ${reason}`);
 }

@@ -1,17 +1,21 @@
 /**
- * The records of one batch, one after the other, without an object for each. `next` moves on and
- * reads only numbers; key, value and headers become views when they are asked for.
+ * Iterates over a batch's records without allocating an object for each. `next` decodes only
+ * numbers. Keys, values and headers become views on demand, and each keeps the whole batch alive.
  *
- * A cursor exists only for records that passed `findRecordFault`, therefore nothing here can fail.
- * Views share the memory of the batch: who keeps one keeps the whole batch alive.
+ * Cursors come from `openBatch`, which has validated the records, so nothing here can fail.
  */
 import { type Offset, offset } from '../model/offset.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { attributeBits } from './batch-layout.ts';
 import { ByteReader } from './byte-reader.ts';
-import { viewOf } from './byte-view.ts';
-import { HeaderNames } from './header-names.ts';
-import type { RecordSpan } from './record-check.ts';
+import { createView } from './byte-view.ts';
+
+/** The byte range of a batch's uncompressed records. */
+export interface RecordSpan {
+  readonly bytes: Buffer;
+  readonly from: number;
+  readonly to: number;
+}
 
 /** One header of a record. A key may occur more than once; their order is kept. */
 export interface RecordHeader {
@@ -24,16 +28,16 @@ const absent = -1;
 
 export class RecordCursor {
   readonly header: BatchHeader;
-  /** Milliseconds; of the record, or of its append where the topic says so. */
+  /** In milliseconds: the record's create time, or the log append time if the batch uses that. */
   timestamp = 0;
 
   private readonly bytes: Buffer;
   private readonly memory: ArrayBufferLike;
   private readonly memoryAt: number;
   private readonly reader: ByteReader;
-  private readonly names = new HeaderNames();
+  private readonly names = new HeaderNameCache();
   private readonly isAppendTime: boolean;
-  private left: number;
+  private remaining: number;
   private recordEnd: number;
   private offsetDelta = 0;
   private keyAt = 0;
@@ -48,14 +52,14 @@ export class RecordCursor {
     this.memoryAt = span.bytes.byteOffset;
     this.reader = new ByteReader(span.bytes, span.from, span.to);
     this.isAppendTime = (header.attributes & attributeBits.logAppendTime) !== 0;
-    this.left = header.recordCount;
+    this.remaining = header.recordCount;
     this.recordEnd = span.from;
   }
 
   /** Moves to the next record; false after the last. */
   next(): boolean {
-    if (this.left === 0) return false;
-    this.left--;
+    if (this.remaining === 0) return false;
+    this.remaining--;
     const reader = this.reader;
     reader.at = this.recordEnd;
     const length = reader.varint();
@@ -81,26 +85,26 @@ export class RecordCursor {
 
   key(): Buffer | null {
     if (this.keyLength === absent) return null;
-    return viewOf(this.memory, this.memoryAt + this.keyAt, this.keyLength);
+    return createView(this.memory, this.memoryAt + this.keyAt, this.keyLength);
   }
 
   value(): Buffer | null {
     if (this.valueLength === absent) return null;
-    return viewOf(this.memory, this.memoryAt + this.valueAt, this.valueLength);
+    return createView(this.memory, this.memoryAt + this.valueAt, this.valueLength);
   }
 
-  /** How many headers the record has, without an object for any: a small compressed batch can hold millions. */
+  /** Counts the headers without allocating them. A small compressed batch can hold millions. */
   headerCount(): number {
     const reader = this.reader;
     reader.at = this.valueAt + (this.valueLength === absent ? 0 : this.valueLength);
     return reader.varint();
   }
 
-  /** All headers, or the first `countMax`. */
-  headers(countMax?: number): readonly RecordHeader[] {
-    // Leaves the reader at the first of them.
+  /** Returns all headers, or the first `maxCount`. */
+  headers(maxCount?: number): readonly RecordHeader[] {
+    // This also positions the reader at the first header.
     const all = this.headerCount();
-    const count = Math.min(all, countMax ?? all);
+    const count = Math.min(all, maxCount ?? all);
     if (count <= 0) return noHeaders;
     const first = this.readHeader();
     if (count === 1) return [first];
@@ -121,6 +125,53 @@ export class RecordCursor {
     if (length === absent) return null;
     const from = this.reader.at;
     this.reader.at += length;
-    return viewOf(this.memory, this.memoryAt + from, length);
+    return createView(this.memory, this.memoryAt + from, length);
   }
+}
+
+const maxCachedNames = 16;
+/** For longer names, comparing byte by byte is no faster than decoding. */
+const maxCachedNameBytes = 48;
+
+/** Interns header names, which repeat across records. Comparing bytes is cheaper than decoding. */
+class HeaderNameCache {
+  /** Only ASCII names, whose char codes equal their bytes. */
+  private readonly names: string[] = [];
+  private nextSlot = 0;
+  /** The likely index of the next name, as records tend to repeat the same names in order. */
+  private guess = 0;
+
+  read(bytes: Buffer, at: number, length: number): string {
+    const likely = this.names[this.guess];
+    if (likely !== undefined && matchesName(likely, bytes, at, length)) {
+      this.guess = this.guess + 1 === this.names.length ? 0 : this.guess + 1;
+      return likely;
+    }
+    return this.search(bytes, at, length);
+  }
+
+  private search(bytes: Buffer, at: number, length: number): string {
+    if (length > maxCachedNameBytes) return bytes.toString('utf8', at, at + length);
+    const index = this.names.findIndex((name) => matchesName(name, bytes, at, length));
+    const known = this.names[index];
+    if (known === undefined) return this.remember(bytes.toString('utf8', at, at + length), length);
+    this.guess = index + 1 === this.names.length ? 0 : index + 1;
+    return known;
+  }
+
+  private remember(name: string, byteLength: number): string {
+    if (name.length === byteLength) {
+      this.names[this.nextSlot] = name;
+      this.nextSlot = (this.nextSlot + 1) % maxCachedNames;
+    }
+    return name;
+  }
+}
+
+function matchesName(name: string, bytes: Buffer, at: number, length: number): boolean {
+  if (name.length !== length) return false;
+  for (let index = 0; index < length; index++) {
+    if (name.charCodeAt(index) !== bytes[at + index]) return false;
+  }
+  return true;
 }

@@ -1,89 +1,86 @@
 /**
- * Writes records one behind the other. The length of a record stands before it and is known only
- * after it: space for the expected form is left and patched, and the record moves by a byte or two in
- * the rare case that the length takes another size.
+ * Encodes records sequentially. A record's length prefix is known only afterwards, so the writer
+ * leaves a gap of the expected size, and shifts the record in the rare case that it guessed wrong.
  *
- * What outgrows its memory goes on in small pieces, which are joined once, at the end. Memory that doubled
- * would be copied as much, and a thousand open batches would hold several times their records.
- *
- * Invariant: a record lies in one piece.
+ * When a buffer fills up, writing continues in small chunks that are joined once at the end.
+ * Doubling would copy just as much, and a thousand open batches would hold several times their
+ * size. A record never spans chunks.
  */
-import { shortBytes, writeShortAscii } from './short-ascii.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from './varint.ts';
 
 /** A key or value. Strings are written as UTF-8. */
 export type RecordBytes = Uint8Array | string | null | undefined;
 
 type HeaderPair = readonly [key: string, value: RecordBytes];
-type GivenHeader = HeaderPair | { readonly key: string; readonly value: RecordBytes };
+type HeaderInput = HeaderPair | { readonly key: string; readonly value: RecordBytes };
 
-/** Headers as an object; as pairs where a key occurs more than once; or as those of a record that was read. */
-export type RecordHeaders = Readonly<Record<string, RecordBytes>> | readonly GivenHeader[];
+/** Headers as an object, as pairs (which allow repeated keys), or as read from another record. */
+export type RecordHeaders = Readonly<Record<string, RecordBytes>> | readonly HeaderInput[];
 
-/** Where memory for a batch comes from, and where its pieces go once they are joined. */
+/** A pool that supplies a batch's chunks and gets them back once they are joined. */
 export interface BufferAllocator {
-  /** For at least so many bytes; undefined if it has none that fits. */
+  /** Returns a buffer of at least this size, or undefined if none is available. */
   acquire(bytes: number): Buffer | undefined;
   recycle(memory: Buffer): void;
 }
 
-/** Memory that takes no more records, and the piece before it. */
-interface FullPiece {
+/** A linked list of completed chunks, newest first. */
+interface FullChunk {
   readonly memory: Buffer;
   readonly length: number;
-  readonly before: FullPiece | undefined;
+  readonly previous: FullChunk | undefined;
 }
 
-/** A piece is larger only for a record that needs it. */
+/** A chunk exceeds this size only to fit a large record. */
 export const batchChunkBytes = 16 * 1024;
 
-const varintBytesMax = 5;
-/** The head of a record: length, attributes, timestamp delta, offset delta. */
-const recordHeadBytesMax = varintBytesMax + 1 + 10 + varintBytesMax;
+const maxVarintBytes = 5;
+/** The maximum size of a record's length, attributes, timestamp delta and offset delta. */
+const maxRecordPrefixBytes = maxVarintBytes + 1 + 10 + maxVarintBytes;
 
 export abstract class RecordWriter {
-  /** The piece that is written to. */
+  /** The current chunk. */
   protected bytes: Buffer;
-  /** Memory of all pieces. */
+  /** The total capacity of all chunks. */
   bytesHeld: number;
-  /** Where the next byte goes in the piece. */
+  /** The write position in the current chunk. */
   private at: number;
   private recordAt = 0;
   private lengthBytes = 1;
-  /** What the full pieces have together. */
+  /** The bytes written to completed chunks. */
   private fullBytes = 0;
-  private full: FullPiece | undefined;
-  private readonly source: BufferAllocator | undefined;
+  private full: FullChunk | undefined;
+  private readonly allocator: BufferAllocator | undefined;
 
-  /** Writes into `memory` from `at` on; further pieces are the source's, if it has some. */
-  constructor(memory: Buffer, at: number, source?: BufferAllocator) {
+  /** Starts writing to `memory` at position `at`. */
+  constructor(memory: Buffer, at: number, allocator?: BufferAllocator) {
     this.bytes = memory;
     this.bytesHeld = memory.length;
     this.at = at;
-    this.source = source;
+    this.allocator = allocator;
   }
 
-  /** Bytes so far, in all pieces. */
+  /** The bytes written to all chunks. */
   protected get length(): number {
     return this.fullBytes + this.at;
   }
 
-  /** Drops the last record, whole or not, by going back to the length before it. */
-  protected cutTo(length: number): void {
+  /** Discards the last record, complete or not, by returning to an earlier length. */
+  protected rewindTo(length: number): void {
     this.at = length - this.fullBytes;
   }
 
-  /** All that was written, in one piece. */
-  protected joined(): Buffer {
-    const { length, source } = this;
+  /** Returns everything written as one contiguous buffer. */
+  protected joinChunks(): Buffer {
+    const { length, allocator } = this;
     if (this.full === undefined) return this.bytes.subarray(0, length);
-    const last = { memory: this.bytes, length: this.at, before: this.full };
-    this.bytes = this.memoryFor(length);
+    const last = { memory: this.bytes, length: this.at, previous: this.full };
+    this.bytes = this.allocate(length);
     let end = length;
-    for (let piece: FullPiece | undefined = last; piece !== undefined; piece = piece.before) {
-      end -= piece.length;
-      piece.memory.copy(this.bytes, end, 0, piece.length);
-      source?.recycle(piece.memory);
+    for (let chunk: FullChunk | undefined = last; chunk !== undefined; chunk = chunk.previous) {
+      end -= chunk.length;
+      chunk.memory.copy(this.bytes, end, 0, chunk.length);
+      allocator?.recycle(chunk.memory);
     }
     this.bytesHeld = this.bytes.length;
     this.at = length;
@@ -92,11 +89,11 @@ export abstract class RecordWriter {
     return this.bytes.subarray(0, length);
   }
 
-  /** Starts a record. `bodyBytesExpected` says how much space to leave for its length. */
-  protected begin(timestampDelta: number, offsetDelta: number, bodyBytesExpected: number): void {
+  /** Starts a record. `expectedBodyBytes` determines the gap left for its length. */
+  protected begin(timestampDelta: number, offsetDelta: number, expectedBodyBytes: number): void {
     this.recordAt = this.at;
-    this.reserve(recordHeadBytesMax + bodyBytesExpected);
-    this.lengthBytes = sizeOfVarint(bodyBytesExpected);
+    this.reserve(maxRecordPrefixBytes + expectedBodyBytes);
+    this.lengthBytes = sizeOfVarint(expectedBodyBytes);
     const bytes = this.bytes;
     let at = this.at + this.lengthBytes;
     bytes[at++] = 0;
@@ -104,7 +101,7 @@ export abstract class RecordWriter {
     this.at = writeVarint(bytes, offsetDelta, at);
   }
 
-  /** A key or value: its length and its bytes, or null. */
+  /** Writes a length-prefixed, nullable key or value. */
   protected field(source: RecordBytes): void {
     if (source === null || source === undefined) {
       this.reserve(1);
@@ -117,7 +114,7 @@ export abstract class RecordWriter {
   }
 
   protected headers(headers: RecordHeaders | undefined): void {
-    this.reserve(varintBytesMax);
+    this.reserve(maxVarintBytes);
     if (headers === undefined) {
       this.bytes[this.at++] = 0;
     } else if (isHeaderList(headers)) {
@@ -137,7 +134,7 @@ export abstract class RecordWriter {
     const length = this.at - this.recordAt - this.lengthBytes;
     const size = sizeOfVarint(length);
     if (size !== this.lengthBytes) {
-      this.reserve(varintBytesMax);
+      this.reserve(maxVarintBytes);
       this.bytes.copyWithin(this.recordAt + size, this.at - length, this.at);
       this.at += size - this.lengthBytes;
     }
@@ -155,7 +152,7 @@ export abstract class RecordWriter {
 
   private raw(source: Uint8Array): void {
     const length = source.length;
-    this.reserve(varintBytesMax + length);
+    this.reserve(maxVarintBytes + length);
     const at = writeVarint(this.bytes, length, this.at);
     if (length < shortBytes) {
       for (let index = 0; index < length; index++) this.bytes[at + index] = source[index] as number;
@@ -169,15 +166,15 @@ export abstract class RecordWriter {
     const length = source.length;
     if (length < shortBytes && this.shortAscii(source)) return;
     const byteLength = Buffer.byteLength(source);
-    this.reserve(varintBytesMax + byteLength);
+    this.reserve(maxVarintBytes + byteLength);
     const at = writeVarint(this.bytes, byteLength, this.at);
-    // Where every character is one byte, the plain copy is the fastest.
+    // For pure ASCII, latin1 gives the same bytes and is faster.
     if (byteLength === length) this.bytes.write(source, at, length, 'latin1');
     else this.bytes.write(source, at, byteLength, 'utf8');
     this.at = at + byteLength;
   }
 
-  /** Writes a short string in one pass; false, with nothing kept, if it is not pure ASCII. */
+  /** Writes a short string in one pass. Returns false, without advancing, if it is not ASCII. */
   private shortAscii(source: string): boolean {
     this.reserve(1 + source.length);
     const at = this.at + 1; // Lengths below 64 take one byte.
@@ -188,41 +185,53 @@ export abstract class RecordWriter {
   }
 
   private reserve(count: number): void {
-    if (this.at + count > this.bytes.length) this.nextPiece(count);
+    if (this.at + count > this.bytes.length) this.nextChunk(count);
   }
 
-  /** What there is of the record moves along. One that has to move gets twice the room: it may have many fields. */
-  private nextPiece(count: number): void {
+  /** Moves the partial record to a new chunk, with twice its size since more fields may follow. */
+  private nextChunk(count: number): void {
     const { bytes: memory, recordAt, at } = this;
-    const begun = at - recordAt;
-    this.bytes = this.memoryFor(
-      Math.max(2 * begun + count, Math.min(2 * memory.length, batchChunkBytes)),
+    const partialBytes = at - recordAt;
+    this.bytes = this.allocate(
+      Math.max(2 * partialBytes + count, Math.min(2 * memory.length, batchChunkBytes)),
     );
     this.bytesHeld += this.bytes.length;
-    if (begun > 0) memory.copy(this.bytes, 0, recordAt, at);
+    if (partialBytes > 0) memory.copy(this.bytes, 0, recordAt, at);
     this.recordAt = 0;
-    this.at = begun;
+    this.at = partialBytes;
     this.fullBytes += recordAt;
     if (recordAt > 0) {
-      this.full = { memory, length: recordAt, before: this.full };
+      this.full = { memory, length: recordAt, previous: this.full };
       return;
     }
     this.bytesHeld -= memory.length;
-    this.source?.recycle(memory);
+    this.allocator?.recycle(memory);
   }
 
-  private memoryFor(bytes: number): Buffer {
-    return this.source?.acquire(bytes) ?? Buffer.allocUnsafeSlow(bytes);
+  private allocate(bytes: number): Buffer {
+    return this.allocator?.acquire(bytes) ?? Buffer.allocUnsafeSlow(bytes);
   }
 }
 
-/** Whether headers were given one by one. */
-export function isHeaderList(headers: RecordHeaders): headers is readonly GivenHeader[] {
+export function isHeaderList(headers: RecordHeaders): headers is readonly HeaderInput[] {
   return Array.isArray(headers);
 }
 
-/** A header as a pair, however it was given. What is no header stays as it is. */
-export function headerPair(header: GivenHeader): HeaderPair {
-  const isRead = typeof header === 'object' && header !== null && 'key' in header;
-  return isRead && 'value' in header ? [header.key, header.value] : header;
+/** Normalizes a header to a pair. Invalid input is returned unchanged. */
+export function headerPair(header: HeaderInput): HeaderPair {
+  const hasKey = typeof header === 'object' && header !== null && 'key' in header;
+  return hasKey && 'value' in header ? [header.key, header.value] : header;
+}
+
+/** Below this length, as with most keys and header names, a loop is faster than a native copy. */
+export const shortBytes = 24;
+
+/** Writes a short string as ASCII. Returns false, leaving partial output, if it is not ASCII. */
+export function writeShortAscii(bytes: Uint8Array, source: string, at: number): boolean {
+  for (let index = 0; index < source.length; index++) {
+    const code = source.charCodeAt(index);
+    if (code >= 0x80) return false;
+    bytes[at + index] = code;
+  }
+  return true;
 }

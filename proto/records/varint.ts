@@ -1,10 +1,10 @@
 /**
- * Zigzag varints: small magnitudes of either sign take few bytes. A varint is a 32-bit integer in at
- * most 5 bytes, a varlong a 64-bit one in at most 10, of which this product takes the safe integers.
+ * Zigzag varints, in which small values of either sign take few bytes. A varint holds 32 bits in at
+ * most 5 bytes. A varlong holds 64 bits in at most 10, limited here to safe integers.
  */
 const twoTo28 = 2 ** 28;
 
-/** Bytes that a 32-bit integer takes. */
+/** The encoded size of a 32-bit integer. */
 export function sizeOfVarint(value: number): number {
   const zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
   if (zigzag < 0x80) return 1;

@@ -3,11 +3,11 @@
  * line when something is stored. Its parent kills it. `node log-crash-writer.ts <directory> <mode> <seed>`
  */
 import { DataDirectory } from '../../broker/storage/data-directory.ts';
-import { indexTables } from '../../broker/storage/index-store.ts';
+import type { PartitionLog } from '../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../broker/storage/log-config.ts';
 import { LogDirectory } from '../../broker/storage/log-directory.ts';
 import { logTables } from '../../broker/storage/log-store.ts';
-import type { PartitionLog } from '../../broker/storage/partition-log.ts';
+import { indexTables } from '../../broker/storage/segment/index-store.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';

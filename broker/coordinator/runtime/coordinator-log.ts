@@ -1,8 +1,7 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/records/batch-header.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
+import { nextBatch, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';

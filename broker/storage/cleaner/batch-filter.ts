@@ -1,231 +1,240 @@
 /**
- * One pass over the batches of a log, in order: which go on as they are, which are rewritten, which
- * become empty. Neighbouring empty batches become one, unless idempotence rests on them.
+ * Filters a log's batches for compaction. Each is passed through, rewritten with fewer records, or
+ * emptied, and adjacent empty batches are merged.
  *
- * Invariants: (1) what is emitted spans exactly the offsets that were taken, in order, without a gap;
- * (2) a batch that producer state remembers keeps its own head, so a replay of the log ends in the
- * same state (rule B6.4); (3) an empty span never crosses leader epochs; (4) a batch that cannot be
- * read or written anew goes on as it is, and no mark of a deleted key above it goes in this pass, since
- * it may hold an older record of that key.
+ * Invariants:
+ * - The output spans exactly the input's offsets, in order and without gaps.
+ * - A batch that producer state remembers keeps its header, so replay is unaffected (rule B6.4).
+ * - A merged empty batch never spans more than one leader epoch.
+ * - A batch that cannot be decoded or rewritten is "stuck" and passes through unchanged. No later
+ *   tombstone is dropped in this pass, since that batch may hold an older record of its key.
  */
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import { type EmptySpan, emptyBatch } from '../../../proto/records/empty-batch.ts';
 import { validateRecords } from '../../../proto/records/open-batch.ts';
-import type { RecordSpan } from '../../../proto/records/record-check.ts';
-import { mayPauseAt, type Pausable } from '../segment-walk.ts';
-import { readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
-import type { OffsetMap } from './core/offset-map.ts';
-import { shouldRetainRecord } from './core/record-verdict.ts';
-import { hashKey } from './key-hash.ts';
-import { RawRecords } from './raw-records.ts';
+import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
+import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-policy.ts';
+import type { OffsetMap } from '../core/offset-map.ts';
+import type { ScannedBatch } from '../segment/segment-scan.ts';
+import { RawRecords, readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
+import { hashKey } from './offset-map-builder.ts';
+import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
-/** What holds for all batches of a pass. */
+/** The state shared by all filters of one pass. */
 export interface CompactionPass {
   readonly map: OffsetMap;
-  /** The map knows the keys below this offset. */
+  /** The map covers the dirty records below this offset. */
   readonly mapEnd: number;
   readonly nowMs: number;
-  /** Marks of deleted keys may go below this offset: what they deleted went in an earlier pass. */
+  /** Below this offset, an earlier pass has already removed the records that tombstones delete. */
   readonly dropTombstonesBelow: number;
   readonly deleteRetentionMs: number;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
-  /** The last offset of the last batch so far that could not be read or written anew; -1: none. */
+  /** The last offset of the latest stuck batch, or -1. Updated by the filters. */
   stuckAt: number;
 }
 
-/** A batch for the file: its bytes may be a view of what was taken. */
+/** An output batch. `bytes` may be a view of the input chunk. */
 export interface EmittedBatch {
   readonly bytes: Buffer;
   readonly baseOffset: number;
   readonly maxTimestamp: number;
 }
 
-/** What the filter is given. */
-export interface TakenBatch {
-  readonly header: BatchHeader;
-  readonly chunk: Buffer;
-}
+type InputBatch = Pick<ScannedBatch, 'header' | 'chunk'>;
 
-/** Offsets that one batch can span. */
-const spanMax = 2 ** 31 - 1;
+/** The largest offset delta that a batch can have. */
+const maxOffsetDelta = 2 ** 31 - 1;
 
-/** Never, for all purposes. A horizon is a timestamp, and a batch with one beyond 2^53 - 1 is damaged. */
-const horizonMsMax = 2 ** 52;
+/**
+ * Effectively "never". A horizon is a timestamp, and one above 2^53 - 1 would corrupt the batch.
+ */
+const maxHorizonMs = 2 ** 52;
 
 export class BatchFilter {
   readonly #pass: CompactionPass;
   readonly #emit: (batch: EmittedBatch) => void;
-  /** Empty batches at the end of what was taken, and the first of them as it was. */
-  #run:
+  /** The trailing empty batches being merged, and the first one's bytes if they can be reused. */
+  #emptyRun:
     | {
         readonly span: { -readonly [Field in keyof EmptySpan]: EmptySpan[Field] };
         readonly first: Buffer | undefined;
         batches: number;
       }
     | undefined;
-  /** True once anything is not emitted as it was taken. */
-  hasChanged = false;
-  /** When the next of the marks that stay may go; -1: there is none. */
-  nextHorizonMs = -1;
-  /** Records that went. */
-  dropped = 0;
+  #hasChanged = false;
+  #nextHorizonMs = -1;
+  #dropped = 0;
 
   constructor(pass: CompactionPass, emit: (batch: EmittedBatch) => void) {
     this.#pass = pass;
     this.#emit = emit;
   }
 
-  *take(batch: TakenBatch): Pausable<void> {
+  /** Whether the output differs from the input so far. */
+  get hasChanged(): boolean {
+    return this.#hasChanged;
+  }
+
+  /** The earliest delete horizon of the retained tombstones, or -1. */
+  get nextHorizonMs(): number {
+    return this.#nextHorizonMs;
+  }
+
+  /** The number of records removed. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
+  *take(batch: InputBatch): Pausable<void> {
     const { header, chunk } = batch;
     if (header.recordCount === 0) {
-      this.#takeEmpty(batch, bytesOf(batch));
+      this.#takeEmpty(batch, batchBytes(batch));
       return;
     }
     const isControl = (header.attributes & attributeBits.control) !== 0;
     const span = isControl ? undefined : validateRecords(chunk, header);
     if (span === undefined || 'kind' in span) {
       if (!isControl) this.#pass.stuckAt = header.lastOffset;
-      this.#send(bytesOf(batch), header);
+      this.#emitBatch(batchBytes(batch), header);
       return;
     }
     yield* this.#takeRecords(batch, span);
   }
 
-  /** Emits what was held back; nothing is taken behind it. */
+  /** Emits any buffered empty batch. Call after the last `take`. */
   finish(): void {
-    this.#endRun();
+    this.#flushEmptyRun();
   }
 
-  *#takeRecords(batch: TakenBatch, span: RecordSpan): Pausable<void> {
+  *#takeRecords(batch: InputBatch, span: RecordSpan): Pausable<void> {
     const { header, chunk } = batch;
-    const { pass, horizonMs } = this.#factsOf(header);
-    const verdict = yield* judge(new RawRecords(span, header.recordCount), header, {
-      map: this.#pass.map,
-      facts: pass,
-    });
-    this.dropped += header.recordCount - verdict.count;
-    if (verdict.count === 0) {
-      this.hasChanged = true;
+    const { map, mapEnd, nowMs, dropTombstonesBelow, stuckAt } = this.#pass;
+    const horizonMs = readDeleteHorizon(header);
+    const mayDropTombstones = header.lastOffset < dropTombstonesBelow && stuckAt < 0;
+    const criteria = { mapEnd, nowMs, mayDropTombstones, horizonMs };
+    const selection = yield* selectRecords(
+      new RawRecords(span, header.recordCount),
+      header,
+      map,
+      criteria,
+    );
+    this.#dropped += header.recordCount - selection.count;
+    if (selection.count === 0) {
+      this.#hasChanged = true;
       this.#takeEmpty(batch, undefined);
       return;
     }
-    const mayBegin = header.lastOffset < this.#pass.mapEnd && this.#pass.stuckAt < 0;
-    const begins = verdict.hasTombstones && horizonMs === undefined && mayBegin;
+    const maySetHorizon = header.lastOffset < mapEnd && stuckAt < 0;
+    const needsHorizon = selection.hasTombstones && horizonMs === undefined && maySetHorizon;
     const rewrite = (horizon: number | undefined): Pausable<Buffer | undefined> => {
       const records = new RawRecords(span, header.recordCount);
-      return rewriteBatch(chunk, header, { records, retained: verdict.stays, horizonMs: horizon });
+      return rewriteBatch(chunk, header, {
+        records,
+        retained: selection.retained,
+        horizonMs: horizon,
+      });
     };
-    const begun = begins ? yield* rewrite(this.#newHorizon()) : undefined;
-    const horizon = begun === undefined ? horizonMs : this.#newHorizon();
-    if (verdict.hasTombstones && horizon !== undefined) this.#noteHorizon(horizon);
-    // A horizon makes records longer. Without room for it those that were replaced go all the same.
-    const isThinned = verdict.count < header.recordCount;
-    const bytes = begun ?? (isThinned ? yield* rewrite(undefined) : undefined);
-    if (isThinned && bytes === undefined) this.#pass.stuckAt = header.lastOffset;
-    this.hasChanged ||= bytes !== undefined;
-    this.#send(bytes ?? bytesOf(batch), header);
-  }
-
-  #factsOf(header: BatchHeader): {
-    readonly pass: Parameters<typeof shouldRetainRecord>[1];
-    readonly horizonMs: number | undefined;
-  } {
-    const { mapEnd, nowMs } = this.#pass;
-    const horizonMs = readDeleteHorizon(header);
-    const mayDropTombstones =
-      header.lastOffset < this.#pass.dropTombstonesBelow && this.#pass.stuckAt < 0;
-    return { pass: { mapEnd, nowMs, mayDropTombstones, horizonMs }, horizonMs };
+    const withHorizon = needsHorizon ? yield* rewrite(this.#newHorizon()) : undefined;
+    const horizon = withHorizon === undefined ? horizonMs : this.#newHorizon();
+    if (selection.hasTombstones && horizon !== undefined)
+      this.#nextHorizonMs = earlierHorizon(this.#nextHorizonMs, horizon);
+    // A horizon lengthens the timestamp deltas. If it does not fit, still drop superseded records.
+    const hasDropped = selection.count < header.recordCount;
+    const bytes = withHorizon ?? (hasDropped ? yield* rewrite(undefined) : undefined);
+    if (hasDropped && bytes === undefined) this.#pass.stuckAt = header.lastOffset;
+    this.#hasChanged ||= bytes !== undefined;
+    this.#emitBatch(bytes ?? batchBytes(batch), header);
   }
 
   #newHorizon(): number {
-    return Math.min(this.#pass.nowMs + this.#pass.deleteRetentionMs, horizonMsMax);
+    return Math.min(this.#pass.nowMs + this.#pass.deleteRetentionMs, maxHorizonMs);
   }
 
-  #noteHorizon(horizonMs: number): void {
-    const { nextHorizonMs } = this;
-    this.nextHorizonMs = nextHorizonMs < 0 ? horizonMs : Math.min(nextHorizonMs, horizonMs);
-  }
-
-  /** `asItWas` for a batch that was empty before. */
-  #takeEmpty(batch: TakenBatch, asItWas: Buffer | undefined): void {
+  /** `original` is set if the batch was already empty. */
+  #takeEmpty(batch: InputBatch, original: Buffer | undefined): void {
     const { header, chunk } = batch;
     if (header.producerId >= 0 && this.#pass.remembered.has(header.baseOffset)) {
-      this.#send(asItWas ?? stripRecords(chunk, header), header);
+      this.#emitBatch(original ?? stripRecords(chunk, header), header);
       return;
     }
-    const run = this.#run;
+    const run = this.#emptyRun;
     const fits =
       run !== undefined &&
       run.span.leaderEpoch === header.leaderEpoch &&
-      header.lastOffset - run.span.baseOffset <= spanMax;
+      header.lastOffset - run.span.baseOffset <= maxOffsetDelta;
     if (fits) {
       run.batches++;
       run.span.lastOffset = header.lastOffset;
       run.span.maxTimestamp = Math.max(run.span.maxTimestamp, header.maxTimestamp);
       return;
     }
-    this.#endRun();
+    this.#flushEmptyRun();
     const { baseOffset, lastOffset, leaderEpoch, maxTimestamp } = header;
-    // A head that names a producer nobody remembers is made anew without it.
-    const first = header.producerId < 0 && asItWas !== undefined ? Buffer.from(asItWas) : undefined;
+    // If the header names a producer that no longer needs it, rebuild it without the producer.
+    const first =
+      header.producerId < 0 && original !== undefined ? Buffer.from(original) : undefined;
     const span = { baseOffset, lastOffset, leaderEpoch, maxTimestamp };
-    this.#run = { span, first, batches: 1 };
+    this.#emptyRun = { span, first, batches: 1 };
   }
 
-  #endRun(): void {
-    const run = this.#run;
+  #flushEmptyRun(): void {
+    const run = this.#emptyRun;
     if (run === undefined) return;
-    this.#run = undefined;
-    const isAsItWas = run.batches === 1 && run.first !== undefined;
-    this.hasChanged ||= !isAsItWas;
-    const bytes = isAsItWas ? run.first : emptyBatch(run.span);
+    this.#emptyRun = undefined;
+    const isUnchanged = run.batches === 1 && run.first !== undefined;
+    this.#hasChanged ||= !isUnchanged;
+    const bytes = isUnchanged ? run.first : emptyBatch(run.span);
     const { baseOffset, maxTimestamp } = run.span;
     this.#emit({ bytes, baseOffset, maxTimestamp });
   }
 
-  #send(bytes: Buffer, header: BatchHeader): void {
-    this.#endRun();
+  #emitBatch(bytes: Buffer, header: BatchHeader): void {
+    this.#flushEmptyRun();
     this.#emit({ bytes, baseOffset: header.baseOffset, maxTimestamp: header.maxTimestamp });
   }
 }
 
-interface BatchVerdict {
-  readonly stays: readonly boolean[];
+/** Returns the earlier of two delete horizons, where -1 means none. */
+export function earlierHorizon(a: number, b: number): number {
+  return a < 0 || b < 0 ? Math.max(a, b) : Math.min(a, b);
+}
+
+interface RecordSelection {
+  readonly retained: readonly boolean[];
   readonly count: number;
-  /** Marks of deleted keys are among those that stay. */
+  /** Whether any retained record is a tombstone. */
   readonly hasTombstones: boolean;
 }
 
-function* judge(
+function* selectRecords(
   records: RawRecords,
   header: BatchHeader,
-  rests: {
-    readonly map: OffsetMap;
-    readonly facts: Parameters<typeof shouldRetainRecord>[1];
-  },
-): Pausable<BatchVerdict> {
-  const stays: boolean[] = [];
+  map: OffsetMap,
+  criteria: RetainCriteria,
+): Pausable<RecordSelection> {
+  const retained: boolean[] = [];
   let count = 0;
   let hasTombstones = false;
   while (records.next()) {
-    if (mayPauseAt(stays.length)) yield;
+    if (mayPauseAt(retained.length)) yield;
     const key = records.key();
-    const newest = key === undefined ? undefined : rests.map.get(hashKey(key));
+    const newest = key === undefined ? undefined : map.get(hashKey(key));
     const offset = header.baseOffset + records.offsetDelta;
     const isKept = shouldRetainRecord(
       { offset, newest, isTombstone: records.isTombstone },
-      rests.facts,
+      criteria,
     );
-    stays.push(isKept);
+    retained.push(isKept);
     if (!isKept) continue;
     count++;
     hasTombstones ||= records.isTombstone;
   }
-  return { stays, count, hasTombstones };
+  return { retained, count, hasTombstones };
 }
 
-function bytesOf({ header, chunk }: TakenBatch): Buffer {
+function batchBytes({ header, chunk }: InputBatch): Buffer {
   return chunk.subarray(header.at, header.at + header.byteLength);
 }

@@ -1,10 +1,10 @@
 /**
- * Batches as compaction leaves them. Base offset and last offset delta never change, so the batches of
- * a log still follow on each other without a gap, and sequences and producer stay with the span; what
- * goes is records. A batch may end up empty.
+ * Rewrites a batch with fewer records. Its offset range, producer and sequences never change, so
+ * the log stays free of gaps even if the batch ends up empty.
  *
- * When a mark of a deleted key is first kept, the batch gets a delete horizon (Kafka's attribute bit
- * 6): its base timestamp then says when its marks may go, and the deltas of its records follow suit.
+ * When a tombstone is first retained, its batch gets a delete horizon (Kafka's attribute bit 6).
+ * The base timestamp then holds the time at which the tombstones may be dropped, and the records'
+ * timestamp deltas are rebased on it.
  */
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
@@ -14,20 +14,21 @@ import {
   batchPrefixBytes,
   layout,
 } from '../../../proto/records/batch-layout.ts';
+import { ByteReader } from '../../../proto/records/byte-reader.ts';
 import { decompressionLimit, findCodec } from '../../../proto/records/compression/codecs.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
+import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/records/varint.ts';
-import { mayPauseAt, type Pausable } from '../segment-walk.ts';
-import type { RawRecords } from './raw-records.ts';
+import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
-/** When the marks in the batch may go; undefined until that was set. */
+/** The time at which the batch's tombstones may be dropped, if it has been set. */
 export function readDeleteHorizon(header: BatchHeader): number | undefined {
   const isSet = (header.attributes & attributeBits.deleteHorizon) !== 0;
   return isSet ? header.baseTimestamp : undefined;
 }
 
-/** The head of a batch alone: its span, its producer and its sequences without a record. */
+/** Returns the batch without records, keeping its offset range, producer and sequences. */
 export function stripRecords(chunk: Buffer, header: BatchHeader): Buffer {
   const bytes = Buffer.from(chunk.subarray(header.at, header.at + batchHeaderBytes));
   bytes.writeInt32BE(batchHeaderBytes - batchPrefixBytes, layout.batchLength);
@@ -36,39 +37,39 @@ export function stripRecords(chunk: Buffer, header: BatchHeader): Buffer {
   return withCrc(bytes);
 }
 
-/** What becomes of the records of a batch. */
 export interface RecordsToKeep {
-  /** At the first record. */
+  /** Positioned before the first record. */
   readonly records: RawRecords;
-  /** For each record whether it stays. */
+  /** Whether to keep each record. */
   readonly retained: readonly boolean[];
-  /** Set for a batch that gets its horizon. */
+  /** The delete horizon to set, if any. */
   readonly horizonMs: number | undefined;
 }
 
-/** The batch with the records that stay; undefined if no batch can hold them like that. */
+/** Returns undefined if the result would be too large, or a timestamp cannot be rebased. */
 export function* rewriteBatch(
   chunk: Buffer,
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<Buffer | undefined> {
-  const kept = yield* keptRecords(header, keep);
+  const kept = yield* copyRetainedRecords(header, keep);
   if (kept === undefined) return undefined;
   const codec = header.compression === 0 ? undefined : findCodec(header.compression);
-  const packed = codec?.compress(kept.bytes);
-  // What stays may pack so well that every reader would refuse it as a bomb.
-  const isPacked =
-    packed !== undefined &&
-    packed.length < kept.bytes.length &&
-    kept.bytes.length <= decompressionLimit(packed.length);
-  const records = isPacked ? packed : kept.bytes;
+  const compressed = codec?.compress(kept.bytes);
+  // The remaining records may compress so well that readers would reject them as a decompression
+  // bomb.
+  const useCompressed =
+    compressed !== undefined &&
+    compressed.length < kept.bytes.length &&
+    kept.bytes.length <= decompressionLimit(compressed.length);
+  const records = useCompressed ? compressed : kept.bytes;
   if (batchHeaderBytes + records.length > limits.maxBatchBytes) return undefined;
 
   const bytes = Buffer.allocUnsafe(batchHeaderBytes + records.length);
   chunk.copy(bytes, 0, header.at, header.at + batchHeaderBytes);
   bytes.set(records, batchHeaderBytes);
   bytes.writeInt32BE(bytes.length - batchPrefixBytes, layout.batchLength);
-  let attributes = isPacked ? header.attributes : header.attributes & ~attributeBits.codec;
+  let attributes = useCompressed ? header.attributes : header.attributes & ~attributeBits.codec;
   if (keep.horizonMs !== undefined) {
     attributes |= attributeBits.deleteHorizon;
     writeInt64(bytes, keep.horizonMs, layout.baseTimestamp);
@@ -78,51 +79,104 @@ export function* rewriteBatch(
   return withCrc(bytes);
 }
 
-/** Length, attributes, timestamp delta and offset delta of a record, at most. */
-const recordHeadBytesMax = 5 + 1 + 10 + 5;
+/** The maximum size of a record's length, attributes, timestamp delta and offset delta. */
+const maxRecordPrefixBytes = 5 + 1 + 10 + 5;
 
-function* keptRecords(
+function* copyRetainedRecords(
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<{ readonly bytes: Buffer; readonly count: number } | undefined> {
-  const { records, retained: stays, horizonMs } = keep;
+  const { records, retained: retained, horizonMs } = keep;
   const joined: Buffer[] = [];
-  const pieces: Buffer[] = [];
+  const slices: Buffer[] = [];
   let count = 0;
   for (let index = 0; records.next(); index++) {
     if (mayPauseAt(index)) {
-      // Millions of pieces would take long to join at once.
-      joined.push(Buffer.concat(pieces.splice(0)));
+      // Concatenate incrementally, since millions of slices at once would block the event loop.
+      joined.push(Buffer.concat(slices.splice(0)));
       yield;
     }
-    if (stays[index] !== true) continue;
+    if (retained[index] !== true) continue;
     count++;
     if (horizonMs === undefined) {
-      pieces.push(records.bytes.subarray(records.start, records.end));
+      slices.push(records.bytes.subarray(records.start, records.end));
       continue;
     }
     const timestampDelta = header.baseTimestamp + records.timestampDelta - horizonMs;
-    // No broker has looked at the timestamps of single records: one may lie too far back to be counted from there.
+    // Record timestamps are not validated on produce, so the new delta may be out of range.
     if (!Number.isSafeInteger(timestampDelta)) return undefined;
-    pieces.push(recordHead(records, timestampDelta));
-    pieces.push(records.bytes.subarray(records.bodyAt, records.end));
+    slices.push(encodeRecordPrefix(records, timestampDelta));
+    slices.push(records.bytes.subarray(records.bodyAt, records.end));
   }
-  return { bytes: Buffer.concat(joined.concat(pieces)), count };
+  return { bytes: Buffer.concat(joined.concat(slices)), count };
 }
 
-/** What stands before the key of a record whose timestamp counts from another base. */
-function recordHead(records: RawRecords, timestampDelta: number): Buffer {
-  const fields = Buffer.alloc(recordHeadBytesMax);
+/** Encodes the fields before the record's key, with a new timestamp delta. */
+function encodeRecordPrefix(records: RawRecords, timestampDelta: number): Buffer {
+  const fields = Buffer.alloc(maxRecordPrefixBytes);
   const deltaEnd = writeVarlong(fields, timestampDelta, 1);
   const end = writeVarint(fields, records.offsetDelta, deltaEnd);
   const length = end + records.end - records.bodyAt;
-  const head = Buffer.alloc(sizeOfVarint(length) + end);
-  const at = writeVarint(head, length, 0);
-  fields.copy(head, at, 0, end);
-  return head;
+  const prefix = Buffer.alloc(sizeOfVarint(length) + end);
+  const at = writeVarint(prefix, length, 0);
+  fields.copy(prefix, at, 0, end);
+  return prefix;
 }
 
 function withCrc(bytes: Buffer): Buffer {
   bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
   return bytes;
+}
+
+/**
+ * A cursor over the byte ranges of a batch's records and the few fields that compaction needs, so
+ * that records can be copied without re-encoding. They must have passed `validateRecords`.
+ */
+export class RawRecords {
+  readonly bytes: Buffer;
+  /** Where the record begins, its length included. */
+  start = 0;
+  /** The position of the key length. From here on, the bytes do not depend on the batch header. */
+  bodyAt = 0;
+  /** Exclusive. */
+  end: number;
+  timestampDelta = 0;
+  offsetDelta = 0;
+  isTombstone = false;
+  readonly #reader: ByteReader;
+  #keyAt = 0;
+  #keyLength = -1;
+  #remaining: number;
+
+  constructor(span: RecordSpan, count: number) {
+    this.bytes = span.bytes;
+    this.end = span.from;
+    this.#reader = new ByteReader(span.bytes, span.from, span.to);
+    this.#remaining = count;
+  }
+
+  /** Moves to the next record; false after the last. */
+  next(): boolean {
+    if (this.#remaining === 0) return false;
+    this.#remaining--;
+    const reader = this.#reader;
+    this.start = this.end;
+    reader.at = this.start;
+    const length = reader.varint();
+    this.end = reader.at + length;
+    reader.at++; // The attributes of a record are unused.
+    this.timestampDelta = reader.varlong();
+    this.offsetDelta = reader.varint();
+    this.bodyAt = reader.at;
+    this.#keyLength = reader.varint();
+    this.#keyAt = reader.at;
+    if (this.#keyLength > 0) reader.at += this.#keyLength;
+    this.isTombstone = reader.varint() === -1 && this.#keyLength >= 0;
+    return true;
+  }
+
+  key(): Buffer | undefined {
+    if (this.#keyLength < 0) return undefined;
+    return this.bytes.subarray(this.#keyAt, this.#keyAt + this.#keyLength);
+  }
 }

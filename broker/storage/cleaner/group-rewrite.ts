@@ -1,22 +1,22 @@
 /**
- * Writes what stays of a few neighbouring segments into one `.cleaned` file beside them. Where all of
- * a single segment would stay as it is, nothing is written.
+ * Writes the retained records of adjacent segments to one `.cleaned` file. A single segment gets a
+ * dry run first, and is not rewritten if nothing would change.
  */
 import type { Offset } from '../../../proto/model/offset.ts';
 import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { SparseIndex } from '../core/sparse-index.ts';
 import type { LogContext } from '../log-context.ts';
+import { type SwapFile, swapFileName } from '../segment/segment-files.ts';
+import { BatchFilter, type CompactionPass, type EmittedBatch } from './batch-filter.ts';
 import {
   type Pausable,
   type ScannedSegment,
   scanThrottled,
   type ThrottledScanOptions,
-} from '../segment-walk.ts';
-import { BatchFilter, type CompactionPass, type EmittedBatch } from './batch-filter.ts';
-import { type SwapFile, swapFileName } from './swap-names.ts';
+} from './throttled-scan.ts';
 
-/** Segments that become one. */
+/** Adjacent segments to merge into one. */
 export interface SegmentGroup {
   readonly folder: string;
   readonly segments: readonly (ScannedSegment & {
@@ -27,9 +27,8 @@ export interface SegmentGroup {
   readonly throttle: TokenBucket;
 }
 
-/** What became of a group. */
 export type GroupResult =
-  | { readonly kind: 'same'; readonly nextHorizonMs: number }
+  | { readonly kind: 'unchanged'; readonly nextHorizonMs: number }
   | {
       readonly kind: 'written';
       readonly file: SwapFile;
@@ -41,7 +40,6 @@ export type GroupResult =
   | { readonly kind: 'stopped' | 'no-space' }
   | { readonly kind: 'damaged'; readonly path: string; readonly reason: string };
 
-/** Reads the group, and writes it anew if that changes anything. */
 export async function rewriteGroup(context: LogContext, group: SegmentGroup): Promise<GroupResult> {
   const options = {
     handles: context.handles,
@@ -50,45 +48,45 @@ export async function rewriteGroup(context: LogContext, group: SegmentGroup): Pr
     loadCodecs: true,
   };
   if (group.segments.length === 1) {
-    const judge = new BatchFilter(group.pass, () => undefined);
-    const end = await filterAll(group, options, judge, () => judge.hasChanged);
+    const dryRun = new BatchFilter(group.pass, () => undefined);
+    const end = await filterAll(group, options, dryRun, () => dryRun.hasChanged);
     if (end !== undefined) return end;
-    if (!judge.hasChanged) return { kind: 'same', nextHorizonMs: judge.nextHorizonMs };
+    if (!dryRun.hasChanged) return { kind: 'unchanged', nextHorizonMs: dryRun.nextHorizonMs };
   }
   const bytes = group.segments.reduce((sum, segment) => sum + segment.bytes, 0);
   if (!context.space.hasSpace(bytes)) return { kind: 'no-space' };
   const [first, last] = [group.segments[0], group.segments.at(-1)];
-  if (first === undefined || last === undefined) return { kind: 'same', nextHorizonMs: -1 };
+  if (first === undefined || last === undefined) return { kind: 'unchanged', nextHorizonMs: -1 };
   const { baseOffset } = first;
   const file: SwapFile = { kind: 'cleaned', baseOffset, endOffset: last.endOffset };
   const path = `${group.folder}/${swapFileName(file)}`;
   try {
-    // At its throttle it takes seconds, in which appends would fill the disk up to the reserve.
-    return await context.space.withReservation(bytes, (wrote) =>
-      write(context, group, { options, file, path, wrote }),
+    // Reserve the space: a throttled rewrite takes seconds, in which appends could fill the disk.
+    return await context.space.withReservation(bytes, (onWritten) =>
+      writeCleanedFile(context, group, { options, file, path, onWritten }),
     );
   } catch (error) {
-    // Nobody else would remove it before the next start.
+    // The file would otherwise remain until the next restart.
     await context.fs.remove(path).catch(() => undefined);
     if (error instanceof FileSystemError && error.isFull) return { kind: 'no-space' };
     throw error;
   }
 }
 
-async function write(
+async function writeCleanedFile(
   context: LogContext,
   group: SegmentGroup,
   target: {
     readonly options: ThrottledScanOptions;
     readonly file: SwapFile;
     readonly path: string;
-    readonly wrote: (bytes: number) => void;
+    readonly onWritten: (bytes: number) => void;
   },
 ): Promise<GroupResult> {
   const handle = await context.fs.open(target.path, 'create');
   try {
     await handle.truncate(0);
-    const output = new BatchOutput(handle, target.wrote);
+    const output = new BatchOutput(handle, target.onWritten);
     const filter = new BatchFilter(group.pass, (batch) => output.add(batch));
     const options = { ...target.options, afterStep: () => output.flush() };
     const end = await filterAll(group, options, filter);
@@ -107,24 +105,28 @@ async function write(
   }
 }
 
-/** Undefined when all was filtered, or enough. */
+/** Feeds the group to the filter until `canStop()`. Returns a result only if the scan failed. */
 async function filterAll(
   group: SegmentGroup,
   options: ThrottledScanOptions,
   filter: BatchFilter,
-  isEnough: () => boolean = () => false,
-): Promise<Exclude<GroupResult, { kind: 'same' | 'written' }> | undefined> {
+  canStop: () => boolean = () => false,
+): Promise<Exclude<GroupResult, { kind: 'unchanged' | 'written' }> | undefined> {
   for (const segment of group.segments) {
     const end = await scanThrottled(segment, options, function* (batch): Pausable<
       'continue' | 'stop'
     > {
       yield* filter.take(batch);
-      return isEnough() ? 'stop' : 'continue';
+      return canStop() ? 'stop' : 'continue';
     });
-    if (isEnough()) return undefined;
+    if (canStop()) return undefined;
     if (end.kind === 'stopped') return { kind: 'stopped' };
     if (end.kind === 'bad' || end.nextOffset !== segment.endOffset) {
-      return { kind: 'damaged', path: segment.path, reason: end.reason ?? 'it ends early' };
+      return {
+        kind: 'damaged',
+        path: segment.path,
+        reason: end.reason ?? 'unexpected end of file',
+      };
     }
   }
   if (filter.hasChanged) return undefined;
@@ -132,33 +134,33 @@ async function filterAll(
   return undefined;
 }
 
-/** Collects batches and writes them behind each other. */
+/** Buffers batches, appends them to a file, and builds its index. */
 class BatchOutput {
   readonly index = new SparseIndex();
-  /** Of the file, what waits included. */
+  /** The file size, including buffered batches. */
   bytes = 0;
   readonly #handle: FileHandle;
-  readonly #wrote: (bytes: number) => void;
-  #waiting: Buffer[] = [];
+  readonly #onWritten: (bytes: number) => void;
+  #buffered: Buffer[] = [];
   #written = 0;
 
-  constructor(handle: FileHandle, wrote: (bytes: number) => void) {
+  constructor(handle: FileHandle, onWritten: (bytes: number) => void) {
     this.#handle = handle;
-    this.#wrote = wrote;
+    this.#onWritten = onWritten;
   }
 
   add({ bytes, baseOffset, maxTimestamp }: EmittedBatch): void {
     this.index.add({ baseOffset, position: this.bytes, bytes: bytes.length, maxTimestamp });
     this.bytes += bytes.length;
-    // The bytes may be a view of what is read into again.
-    this.#waiting.push(Buffer.from(bytes));
+    // Copy, because the scan reuses its buffer.
+    this.#buffered.push(Buffer.from(bytes));
   }
 
   async flush(): Promise<void> {
-    if (this.#waiting.length === 0) return;
-    await writeAll(this.#handle, this.#waiting, this.#written);
-    this.#wrote(this.bytes - this.#written);
+    if (this.#buffered.length === 0) return;
+    await writeAll(this.#handle, this.#buffered, this.#written);
+    this.#onWritten(this.bytes - this.#written);
     this.#written = this.bytes;
-    this.#waiting = [];
+    this.#buffered = [];
   }
 }

@@ -1,266 +1,362 @@
 /**
- * Compacts one log: passes over its sealed segments below the watermark, each with as many keys as
- * the memory allows, until all that was dirty is clean or it is told to stop.
+ * Compacts the sealed segments below a log's high watermark, like Kafka's LogCleaner.
  *
- * A pass reads the keys of the dirty part, then writes the segments anew, oldest first, and exchanges
- * each group as soon as it is flushed. What a stop or a crash leaves is a valid log in which some
- * segments are done; the next pass begins where the last one that was recorded ended.
+ * A pass maps the keys of the dirty section to their latest offsets, as far as memory allows. It
+ * then rewrites the segments in groups, oldest first, and swaps each group in once it is flushed. An
+ * interrupted pass leaves a valid log, and the next one starts from the last cleaner checkpoint.
  *
- * Reading and writing happen beside everything else. Only the exchange is an operation of the log, so
- * a cut or a deletion never waits for a pass, and a pass that finds its segments gone gives up.
+ * Scanning and rewriting run outside the log's operation queue, so truncation and deletion do not
+ * wait for a pass. A pass gives up if it finds that its segments have changed.
  */
+
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
-import type { LogLifecycle } from '../log-lifecycle.ts';
-import { type SealedSegment, segmentFileName } from '../segment.ts';
-import { unreadableReason } from '../segment-scan.ts';
-import type { CompactionPass } from './batch-filter.ts';
-import type { CompactionProgress } from './compaction-mark.ts';
-import { type CompactedLog, progressOf, recordProgress } from './compaction-progress.ts';
-import { groupSegments } from './core/compaction-plan.ts';
-import { OffsetMap } from './core/offset-map.ts';
+import {
+  type CompactionPlan,
+  groupSegments,
+  planCompaction,
+  retentionPeriod,
+} from '../core/compaction-policy.ts';
+import { OffsetMap } from '../core/offset-map.ts';
+import { unpackProducers } from '../core/packed-producers.ts';
+import { ProducerState } from '../core/producer-state.ts';
+import { PartitionLog } from '../log/partition-log.ts';
+import { producerSettings, replayProducers } from '../log/producer-replay.ts';
+import type { LogContext } from '../log-context.ts';
+import type { CleanerCheckpoint } from '../log-metadata.ts';
+import { LogChanges } from '../log-store.ts';
+import { type SealedSegment, sumBytes } from '../segment/segment.ts';
+import { segmentFileName, swapFileName } from '../segment/segment-files.ts';
+import { newestRecordTime } from '../segment/segment-lookup.ts';
+import { unreadableReason } from '../segment/segment-scan.ts';
+import type { SegmentSet } from '../segment/segment-set.ts';
+import { failedBeforeSwap, swapIn } from '../segment/segment-swap.ts';
+import { type CompactionPass, earlierHorizon } from './batch-filter.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
-import { buildOffsetMap } from './map-builder.ts';
-import { type PassPlan, planPass, sealedOf } from './pass-plan.ts';
-import { rememberedBatches } from './remembered-batches.ts';
-import { failedBeforeSwap, swapIn } from './segment-swap.ts';
-import { swapFileName } from './swap-names.ts';
+import { buildOffsetMap } from './offset-map-builder.ts';
 
-/** What a pass may use and do. */
 export interface CompactionRequest {
+  /** Limits the bytes read per second. Closing it stops the compaction. */
   readonly throttle: TokenBucket;
-  /** Memory for the keys of one pass. */
+  /** Memory for the offset map of one pass. */
   readonly maxMapBytes: number;
-  /** Marks of deleted keys may go: every replica has them. */
+  /** True if every replica has the tombstones below the current high watermark. */
   readonly mayDropTombstones: boolean;
 }
 
-/** A request, and the watermark at which it was made: what it says of marks holds for no later one. */
-interface BoundedRequest extends CompactionRequest {
-  readonly highWatermark: number;
-}
-
-/** How it ended. */
 export interface CompactionReport {
-  /** `changed`: the segments were cut or deleted meanwhile, or the topic is compacted no longer. */
+  /** `changed`: segments were truncated or deleted meanwhile, or compaction was turned off. */
   readonly kind: 'nothing-due' | 'done' | 'stopped' | 'no-space' | 'changed' | 'damaged';
   readonly passes: number;
   readonly bytesBefore: number;
   readonly bytesAfter: number;
   readonly recordsDropped: number;
-  /** Where and why, if damaged. */
   readonly damage: { readonly path: string; readonly reason: string } | undefined;
 }
 
-interface Sheet {
-  passes: number;
-  bytesBefore: number;
-  bytesAfter: number;
-  recordsDropped: number;
-  damage: CompactionReport['damage'];
+type Outcome = CompactionReport['kind'];
+
+interface Progress extends CleanerCheckpoint {
+  /** The last offset of the last batch that could not be decoded or rewritten, or -1. */
+  readonly stuckAt: number;
 }
 
-type Ending = CompactionReport['kind'];
-
-/** False if nothing can be due: so an idle log is not opened for it. */
-export function mayCompact(
-  life: CompactedLog & Pick<LogLifecycle, 'config' | 'bytes' | 'loadedSegments'>,
-  mayDropTombstones: boolean,
-): boolean {
-  const { config, state, context } = life;
-  if (config.compaction === undefined) return false;
-  const mark = progressOf(life);
-  const cleanedTo = Math.max(mark.cleanedTo, state.logStartOffset);
-  const activeBase = life.loadedSegments?.active.baseOffset ?? state.recoveryPoint.segmentBase;
-  const dirtyBytes = life.bytes - mark.cleanBytes;
-  const tombstonesAreDue =
-    mayDropTombstones && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.expiryTime();
-  const mayBeDirty = dirtyBytes >= config.compaction.minDirtyRatio * life.bytes;
-  return tombstonesAreDue || (activeBase > cleanedTo && mayBeDirty);
+interface PassPlan extends CompactionPlan {
+  /** The retention period of each sealed segment, by base offset. */
+  readonly periods: ReadonlyMap<number, number>;
 }
 
-/** Compacts the log if it is due. */
-export async function compactLog(
-  life: LogLifecycle,
-  request: CompactionRequest,
-): Promise<CompactionReport> {
-  const sheet: Sheet = {
-    passes: 0,
-    bytesBefore: 0,
-    bytesAfter: 0,
-    recordsDropped: 0,
-    damage: undefined,
-  };
-  let bounded = { ...request, highWatermark: life.state.highWatermark };
-  let kind: Ending = 'nothing-due';
-  for (;;) {
-    const { cuts } = life;
-    const ending = await onePass(life, bounded, sheet).catch((error: unknown) =>
-      endingOf(life, sheet, error),
-    );
-    if (ending === 'nothing-due') break;
-    kind = ending;
-    // A file that is cut while it is read ends early too. What is really bad, the next pass meets.
-    if (ending === 'damaged' && (life.isCutting || life.cuts !== cuts)) {
-      kind = 'changed';
-      sheet.damage = undefined;
-    }
-    if (ending !== 'done') break;
-    // A replica that was added since the request may have copied what this pass removed, and needs the marks.
-    bounded = { ...bounded, mayDropTombstones: false };
+const neverCleaned: CleanerCheckpoint = { cleanedTo: 0, cleanBytes: 0, nextHorizonMs: -1 };
+
+export class LogCompactor {
+  readonly #context: LogContext;
+  readonly #progress: ProgressTracker;
+
+  constructor(context: LogContext) {
+    this.#context = context;
+    this.#progress = new ProgressTracker(context);
   }
-  // A log that was opened for this becomes idle again like any other.
-  if (!life.isClosed) life.changed();
-  return { kind, ...sheet };
+
+  /** Returns false if no pass can be due. Does not load the log. */
+  mayCompact(log: PartitionLog, mayDropTombstones: boolean): boolean {
+    const { compaction } = log.config;
+    if (compaction === undefined) return false;
+    const { cleanedTo, cleanBytes, nextHorizonMs } = this.#progress.get(log);
+    const tombstonesAreDue =
+      mayDropTombstones && nextHorizonMs >= 0 && nextHorizonMs <= this.#context.expiryTime();
+    const hasDirtySegment = log.activeSegmentBase > Math.max(cleanedTo, log.logStartOffset);
+    const mayBeDirtyEnough = log.bytes - cleanBytes >= compaction.minDirtyRatio * log.bytes;
+    return tombstonesAreDue || (hasDirtySegment && mayBeDirtyEnough);
+  }
+
+  /** Runs passes until none is due or one cannot finish. */
+  compact(log: PartitionLog, request: CompactionRequest): Promise<CompactionReport> {
+    return new Compaction(this.#context, this.#progress, log, request).run();
+  }
 }
 
 /**
- * A segment that is gone was deleted or cut meanwhile; what cannot be read is for the search for damage.
- * What was refused and has changed nothing fails this pass alone. Any other failure of the disk is fatal.
+ * Tracks where each log's next pass starts.
+ *
+ * A batch that cannot be decoded or rewritten may hold any key. While a log has one, its cleaner
+ * checkpoint stays put, since tombstones are dropped only below the checkpoint. Further progress is
+ * kept in memory, so the next process, which may have the missing codec, tries that batch again.
  */
-function endingOf(life: LogLifecycle, sheet: Sheet, error: unknown): Ending {
-  if (!(error instanceof FileSystemError)) throw error;
-  if (error.isMissing) return 'changed';
-  if (error.isUnreadable) {
-    sheet.damage = { path: error.path, reason: unreadableReason };
-    return 'damaged';
-  }
-  if (!failedBeforeSwap(error)) life.context.onFatal(error);
-  else if (error.isFull) return 'no-space';
-  throw error;
-}
+class ProgressTracker {
+  readonly #context: LogContext;
+  readonly #unsaved = new WeakMap<PartitionLog, Progress & { readonly generation: number }>();
 
-/** One pass; `done` if it was recorded, and there may be more to do. */
-async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet): Promise<Ending> {
-  const { context, cuts } = life;
-  const segments = await life.segments();
-  const planned = request.throttle.isClosed ? undefined : await planPass(life, segments, request);
-  if (planned === undefined) return 'nothing-due';
-  // The watermark is durable before a record goes: only by it is a cut known to take away what replaced one.
-  await life.saveRecord();
-  // By offset: segments may have gone from the beginning while the plan was made.
-  const sealed = sealedOf(segments).filter(({ endOffset }) => endOffset <= planned.end);
-  const mark = context.store.cleanerCheckpoint(life.key);
-  const before = progressOf(life);
-  const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
-  const map = new OffsetMap(request.maxMapBytes);
-  const options = {
-    handles: context.handles,
-    clock: context.clock,
-    throttle: request.throttle,
-    loadCodecs: true,
-  };
-  const built = await buildOffsetMap(map, { segments: sealed, from }, options);
-  if (built.kind === 'stopped') return 'stopped';
-  if (built.kind === 'damaged') {
-    sheet.damage = { path: built.path, reason: built.reason };
-    return 'damaged';
+  constructor(context: LogContext) {
+    this.#context = context;
   }
-  const { compaction } = life.config;
-  if (compaction === undefined) return 'changed';
-  const pass: CompactionPass = {
-    map,
-    mapEnd: Math.max(built.mapEnd, from),
-    nowMs: context.expiryTime(),
-    dropTombstonesBelow: request.mayDropTombstones ? (mark?.cleanedTo ?? 0) : 0,
-    deleteRetentionMs: compaction.deleteRetentionMs,
-    remembered: await rememberedBatches(life, segments, planned.end),
-    stuckAt: -1,
-  };
-  return rewriteAll(life, request, { sealed, planned, before, pass, sheet, cuts });
-}
 
-async function rewriteAll(
-  life: LogLifecycle,
-  request: CompactionRequest,
-  work: {
-    readonly sealed: readonly SealedSegment[];
-    readonly planned: PassPlan;
-    readonly before: CompactionProgress;
-    readonly pass: CompactionPass;
-    readonly sheet: Sheet;
-    /** Of the log when the pass began. */
-    readonly cuts: number;
-  },
-): Promise<Ending> {
-  const { sealed, planned, before, pass, sheet, cuts } = work;
-  const touched = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
-  const sized = touched.map(({ baseOffset, bytes }) => ({
-    bytes,
-    period: planned.periods.get(baseOffset),
-  }));
-  let nextHorizonMs = -1;
-  for (const [from, to] of groupSegments(sized, life.config.segmentBytes)) {
-    const group = touched.slice(from, to);
-    const bytes = group.reduce((sum, segment) => sum + segment.bytes, 0);
-    const { folder } = life;
-    const result = await rewriteGroup(life.context, {
-      folder,
-      segments: group,
-      pass,
-      throttle: request.throttle,
-    });
-    const ending = await finishGroup(life, { group, cuts }, result);
-    if (ending !== 'done') {
-      if (result.kind === 'damaged') sheet.damage = { path: result.path, reason: result.reason };
-      return ending;
+  get(log: PartitionLog): Progress {
+    const unsaved = this.#unsaved.get(log);
+    // A truncation or deletion may have removed the stuck batch.
+    if (unsaved?.generation === log.generation && unsaved.stuckAt >= log.logStartOffset)
+      return unsaved;
+    return { ...(this.#context.store.cleanerCheckpoint(log.key) ?? neverCleaned), stuckAt: -1 };
+  }
+
+  /** Records a finished pass. Must run inside an operation of the log. */
+  async advance(log: PartitionLog, before: Progress, after: Progress): Promise<void> {
+    if (before.stuckAt < 0 && after.stuckAt < log.logStartOffset) {
+      // A segment that was already clean may come from a swap that a crashed process never synced.
+      await this.#context.fs.syncDirectory(log.folder);
+      await log.saveMetadata(new LogChanges().cleanerCheckpoint(log.key, after));
+      return;
     }
-    const isWritten = result.kind === 'written';
-    sheet.bytesBefore += bytes;
-    sheet.bytesAfter += isWritten ? result.bytes : bytes;
-    sheet.recordsDropped += isWritten ? result.dropped : 0;
-    const horizon = isWritten || result.kind === 'same' ? result.nextHorizonMs : -1;
-    if (horizon >= 0) {
-      nextHorizonMs = nextHorizonMs < 0 ? horizon : Math.min(nextHorizonMs, horizon);
-    }
+    const stuckAt = Math.max(before.stuckAt, after.stuckAt);
+    const { generation } = log;
+    this.#unsaved.set(log, { ...neverCleaned, cleanedTo: after.cleanedTo, stuckAt, generation });
   }
-  // Marks above a batch that had to stay do not go before there is something else to do.
-  if (pass.stuckAt >= 0) nextHorizonMs = -1;
-  await life.operation(async () => {
-    if (life.isClosed || life.isAbandoned || life.cuts !== cuts) return;
-    if (life.state.highWatermark < pass.mapEnd) return;
-    // A cut that came between has taken back what this pass would record.
-    const segments = await life.segments();
-    const last = segments.floor(pass.mapEnd - 1);
-    if (last?.kind !== 'sealed' || last.endOffset !== touched.at(-1)?.endOffset) return;
-    const clean = sealedOf(segments).filter((segment) => segment.baseOffset < pass.mapEnd);
-    const cleanBytes = clean.reduce((sum, { bytes }) => sum + bytes, 0);
-    const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
-    await recordProgress(life, before, after);
-  });
-  sheet.passes++;
-  return 'done';
 }
 
-async function finishGroup(
-  life: LogLifecycle,
-  written: { readonly group: readonly SealedSegment[]; readonly cuts: number },
-  result: GroupResult,
-): Promise<Ending> {
-  const { group, cuts } = written;
-  if (result.kind === 'same') return 'done';
-  if (result.kind !== 'written') return result.kind;
-  const { fs, handles } = life.context;
-  const { file, bytes, index } = result;
-  const { baseOffset, endOffset } = file;
-  const path = `${life.folder}/${segmentFileName(baseOffset)}`;
-  const by: SealedSegment = { kind: 'sealed', baseOffset, endOffset, bytes, path, index };
-  const isDone = await life.operation(async () => {
-    // What has come after a cut may look the same from outside, and need not be flushed either.
-    if (life.isAbandoned || life.isClosed || life.cuts !== cuts) return false;
-    // Whoever turns compaction off wants to keep what is left.
-    if (life.config.compaction === undefined) return false;
-    const segments = await life.segments();
-    const done = await segments.swap(group, by, () =>
-      swapIn({ fs, handles, folder: life.folder }, file, group.length),
+/** The passes that serve one compaction request. */
+class Compaction {
+  readonly #context: LogContext;
+  readonly #progress: ProgressTracker;
+  readonly #log: PartitionLog;
+  readonly #request: CompactionRequest;
+  /** As of the request, because its `mayDropTombstones` says nothing about later offsets. */
+  readonly #highWatermark: number;
+  readonly #stats = { passes: 0, bytesBefore: 0, bytesAfter: 0, recordsDropped: 0 };
+  #damage: CompactionReport['damage'];
+  /** The log's generation when the current pass started. */
+  #generation = 0;
+
+  constructor(
+    context: LogContext,
+    progress: ProgressTracker,
+    log: PartitionLog,
+    request: CompactionRequest,
+  ) {
+    this.#context = context;
+    this.#progress = progress;
+    this.#log = log;
+    this.#request = request;
+    this.#highWatermark = log.highWatermark;
+  }
+
+  async run(): Promise<CompactionReport> {
+    const log = this.#log;
+    let { mayDropTombstones } = this.#request;
+    let kind: Outcome = 'nothing-due';
+    do {
+      this.#generation = log.generation;
+      const outcome = await this.#runPass(mayDropTombstones).catch((error: unknown) =>
+        this.#classifyError(error),
+      );
+      if (outcome === 'nothing-due') break;
+      kind = outcome;
+      // A replica added since the request may have copied records that this pass removed, and needs
+      // their tombstones.
+      mayDropTombstones = false;
+    } while (kind === 'done');
+    // A file truncated during the scan looks corrupt too. The next pass will find real corruption.
+    if (kind === 'damaged' && (log.isTruncating || log.generation !== this.#generation)) {
+      kind = 'changed';
+      this.#damage = undefined;
+    }
+    // Let the checkpointer unload the log again.
+    if (!log.isClosed) log.markChanged();
+    return { kind, ...this.#stats, damage: this.#damage };
+  }
+
+  async #runPass(mayDropTombstones: boolean): Promise<Outcome> {
+    const { handles, clock, store } = this.#context;
+    const { throttle, maxMapBytes } = this.#request;
+    const log = this.#log;
+    const segments = await log.segments();
+    const plan = throttle.isClosed ? undefined : await this.#plan(segments, mayDropTombstones);
+    if (plan === undefined) return 'nothing-due';
+    // Save the high watermark before dropping records. It is the only way to tell that a later
+    // truncation removes the records that superseded them.
+    await log.saveMetadata();
+    // Select by offset, since the oldest segments may have been deleted during planning.
+    const sealed = segments.sealed().filter(({ endOffset }) => endOffset <= plan.end);
+    const checkpoint = store.cleanerCheckpoint(log.key);
+    const before = this.#progress.get(log);
+    const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
+    const map = new OffsetMap(maxMapBytes);
+    const options = { handles, clock, throttle, loadCodecs: true };
+    const built = await buildOffsetMap(map, { segments: sealed, from }, options);
+    if (built.kind === 'stopped') return 'stopped';
+    if (built.kind === 'damaged') return this.#reportDamage(built.path, built.reason);
+
+    const { compaction } = log.config;
+    if (compaction === undefined) return 'changed';
+    const pass: CompactionPass = {
+      map,
+      mapEnd: Math.max(built.mapEnd, from),
+      nowMs: this.#context.expiryTime(),
+      dropTombstonesBelow: mayDropTombstones ? (checkpoint?.cleanedTo ?? 0) : 0,
+      deleteRetentionMs: compaction.deleteRetentionMs,
+      remembered: await this.#findRememberedBatches(segments, plan.end),
+      stuckAt: -1,
+    };
+    const covered = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
+    return this.#rewrite(covered, plan, pass, before);
+  }
+
+  async #plan(segments: SegmentSet, mayDropTombstones: boolean): Promise<PassPlan | undefined> {
+    const { fs, rules } = this.#context;
+    const log = this.#log;
+    const { compaction, segmentBytes, retentionMs } = log.config;
+    const sealed = segments.sealed();
+    if (compaction === undefined || log.isClosed || sealed.length === 0) return undefined;
+    if (log.recoveryPoint.segmentBase < segments.active.baseOffset) await log.flush();
+    const { cleanedTo, nextHorizonMs } = this.#progress.get(log);
+    const nowMs = this.#context.expiryTime();
+    const described = [];
+    for (const segment of sealed) {
+      const lookup = () => newestRecordTime(fs, segments, segment, nowMs);
+      described.push({ ...segment, largestTimestamp: await segments.retryIfSwapped(lookup) });
+    }
+    const plan = planCompaction(
+      { ...compaction, segmentBytes },
+      {
+        segments: described,
+        highWatermark: rules.compactsBelowWatermark
+          ? Math.min(log.highWatermark, this.#highWatermark)
+          : log.logEndOffset,
+        flushedTo: log.recoveryPoint.segmentBase,
+        cleanedTo,
+        nextHorizonMs,
+        mayDropTombstones,
+        nowMs,
+      },
     );
-    if (!done) return false;
-    life.state.bytes = segments.bytes;
-    // Who took a replaced record from memory may go on in the files, where the mark that deleted it is gone by then.
-    life.tail.dropBelow(endOffset);
-    return true;
-  });
-  if (isDone) return 'done';
-  await fs.remove(`${life.folder}/${swapFileName(file)}`).catch(() => undefined);
-  return 'changed';
+    const periods = new Map(
+      described.map((segment) => [segment.baseOffset, retentionPeriod(segment, retentionMs)]),
+    );
+    return plan && { ...plan, periods };
+  }
+
+  /**
+   * Returns the base offsets of the batches in the producer state at `end`, or at a snapshot between
+   * there and the high watermark. Their headers must survive for replay to work (rule B6.4).
+   */
+  async #findRememberedBatches(segments: SegmentSet, end: number): Promise<ReadonlySet<number>> {
+    const context = this.#context;
+    const { key, config, highWatermark } = this.#log;
+    const from = context.store.snapshotEnds(key).find((at) => at >= end && at <= highWatermark);
+    const snapshot = from === undefined ? undefined : context.store.producersAt(key, from);
+    const producers =
+      snapshot !== undefined && snapshot.endOffset >= end
+        ? new ProducerState(producerSettings(context, config), snapshot)
+        : await this.#log.runOperation(() =>
+            replayProducers(context, { key, segments, config, end, failIfUnreadable: true }),
+          );
+    const entries = [...unpackProducers(producers.snapshot(end).producers)];
+    return new Set(entries.flatMap((entry) => entry.batches.map((batch) => batch.baseOffset)));
+  }
+
+  async #rewrite(
+    covered: readonly SealedSegment[],
+    plan: PassPlan,
+    pass: CompactionPass,
+    before: Progress,
+  ): Promise<Outcome> {
+    const log = this.#log;
+    const { folder } = log;
+    const { throttle } = this.#request;
+    const sized = covered.map(({ baseOffset, bytes }) => ({
+      bytes,
+      period: plan.periods.get(baseOffset),
+    }));
+    let nextHorizonMs = -1;
+    for (const [from, to] of groupSegments(sized, log.config.segmentBytes)) {
+      const segments = covered.slice(from, to);
+      const result = await rewriteGroup(this.#context, { folder, segments, pass, throttle });
+      if (result.kind === 'damaged') return this.#reportDamage(result.path, result.reason);
+      if (result.kind !== 'written' && result.kind !== 'unchanged') return result.kind;
+      const isWritten = result.kind === 'written';
+      if (isWritten && !(await this.#swap(segments, result))) return 'changed';
+      this.#stats.bytesBefore += sumBytes(segments);
+      this.#stats.bytesAfter += isWritten ? result.bytes : sumBytes(segments);
+      this.#stats.recordsDropped += isWritten ? result.dropped : 0;
+      nextHorizonMs = earlierHorizon(nextHorizonMs, result.nextHorizonMs);
+    }
+    // Tombstones above a stuck batch cannot be dropped, so they must not trigger another pass.
+    if (pass.stuckAt >= 0) nextHorizonMs = -1;
+    await log.runOperation(async () => {
+      if (this.#isStale || log.highWatermark < pass.mapEnd) return;
+      const segments = await log.segments();
+      const last = segments.floor(pass.mapEnd - 1);
+      if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return;
+      const cleanBytes = sumBytes(
+        segments.sealed().filter(({ baseOffset }) => baseOffset < pass.mapEnd),
+      );
+      const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
+      await this.#progress.advance(log, before, after);
+    });
+    this.#stats.passes++;
+    return 'done';
+  }
+
+  /** Installs a rewritten group. If the log has changed, deletes the file and returns false. */
+  async #swap(
+    old: readonly SealedSegment[],
+    { file, bytes, index }: Extract<GroupResult, { kind: 'written' }>,
+  ): Promise<boolean> {
+    const { fs, handles } = this.#context;
+    const log = this.#log;
+    const { folder } = log;
+    const { baseOffset, endOffset } = file;
+    const path = `${folder}/${segmentFileName(baseOffset)}`;
+    const compacted: SealedSegment = { kind: 'sealed', baseOffset, endOffset, bytes, path, index };
+    const isSwapped = await log.runOperation(async () => {
+      // A user who has just turned compaction off expects to keep the remaining records.
+      if (this.#isStale || log.config.compaction === undefined) return false;
+      return log.swapSegments(old, compacted, () =>
+        swapIn({ fs, handles, folder }, file, old.length),
+      );
+    });
+    if (!isSwapped) await fs.remove(`${folder}/${swapFileName(file)}`).catch(() => undefined);
+    return isSwapped;
+  }
+
+  /** After a truncation, segments of the same offsets and size may hold other, unflushed records. */
+  get #isStale(): boolean {
+    return this.#log.isClosed || this.#log.generation !== this.#generation;
+  }
+
+  /**
+   * A missing segment was deleted or truncated meanwhile, and an unreadable one is left to the
+   * scrubber. An error that changed nothing fails only this pass. Other disk errors are fatal.
+   */
+  #classifyError(error: unknown): Outcome {
+    if (!(error instanceof FileSystemError)) throw error;
+    if (error.isMissing) return 'changed';
+    if (error.isUnreadable) return this.#reportDamage(error.path, unreadableReason);
+    if (!failedBeforeSwap(error)) this.#context.onFatal(error);
+    else if (error.isFull) return 'no-space';
+    throw error;
+  }
+
+  #reportDamage(path: string, reason: string): Outcome {
+    this.#damage = { path, reason };
+    return 'damaged';
+  }
 }

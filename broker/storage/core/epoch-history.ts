@@ -1,12 +1,11 @@
 /**
- * Which leader epoch wrote which part of a log: epoch → the offset at which it began. Truncation is
- * decided by this history and never by the watermark (rule B2.3), so it must agree with the log:
- * it is kept with the log's checkpoint and what lies above that is read again from the batches.
+ * The start offset of each leader epoch in a log, like Kafka's leader epoch cache. Truncation is
+ * decided by this history, never by the high watermark (rule B2.3). It is saved with each
+ * checkpoint, and recovery rebuilds the later part from the batches.
  *
- * Invariants: (1) epochs and starts both rise, epochs strictly;
- *             (2) a start is never above the log end offset.
- * An epoch that wrote nothing and was followed by another at the same start stays in the history:
- * a follower may have been told of it.
+ * Epochs strictly increase. Start offsets never decrease and never exceed the log end offset. An
+ * epoch without records stays in the history when a newer one starts at the same offset, because a
+ * follower may know of it.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
@@ -21,10 +20,10 @@ export interface EpochStart {
 export type EpochHistory = readonly EpochStart[];
 
 /**
- * The history once `epoch` begins at `startOffset`; the same history if it has begun already.
+ * Returns the history with `epoch` starting at `startOffset`, unchanged if it has already started.
  *
- * A leader that wrote nothing leaves its epoch without records. If it then follows one that never heard
- * of them, older records may come to lie there, and that epoch is gone as if it had never been.
+ * A leader that wrote nothing may later follow another, and receive records of an older epoch at
+ * that offset. Its own empty epoch is then dropped.
  */
 export function beginEpoch(
   history: EpochHistory,
@@ -36,18 +35,21 @@ export function beginEpoch(
     return beginEpoch(history.slice(0, -1), epoch, startOffset);
   if (last !== undefined) {
     if (last.epoch === epoch) return history;
-    invariant(last.epoch < epoch, `epochs rise along a log: ${epoch} after ${last.epoch}`);
-    invariant(last.startOffset <= startOffset, 'epoch starts do not fall along a log');
+    invariant(
+      last.epoch < epoch,
+      `leader epochs must increase, but ${epoch} follows ${last.epoch}`,
+    );
+    invariant(last.startOffset <= startOffset, 'epoch start offsets must not decrease');
   }
   return [...history, { epoch, startOffset }];
 }
 
-/** The epoch of the last record or of the leader that last began here; undefined for a fresh log. */
+/** The last epoch, even if it has no records. Undefined for a new log. */
 export function latestEpoch(history: EpochHistory): LeaderEpoch | undefined {
   return history.at(-1)?.epoch;
 }
 
-/** The epoch in whose stretch an offset lies; undefined if the history begins above it. */
+/** The epoch that contains an offset, or undefined if the history starts above it. */
 export function epochAt(history: EpochHistory, at: Offset): LeaderEpoch | undefined {
   for (let index = history.length - 1; index >= 0; index--) {
     const entry = history[index];
@@ -56,16 +58,13 @@ export function epochAt(history: EpochHistory, at: Offset): LeaderEpoch | undefi
   return undefined;
 }
 
-/**
- * The history of a log cut to `end`: epochs that began at or above the cut are gone, as if they had
- * never been (rule B2.6: also when nothing of the log itself was cut).
- */
+/** Drops the epochs that start at or above `end`, even if no records are truncated (rule B2.6). */
 export function truncateEpochs(history: EpochHistory, end: Offset): EpochHistory {
   const kept = history.filter((entry) => entry.startOffset < end);
   return kept.length === history.length ? history : kept;
 }
 
-/** The history of a log whose records below `start` are gone: the epoch at `start` begins there. */
+/** Drops the history below a new log start offset. The epoch containing it then starts there. */
 export function trimEpochs(history: EpochHistory, start: Offset): EpochHistory {
   let first = 0;
   for (let index = 1; index < history.length; index++) {

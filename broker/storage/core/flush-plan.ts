@@ -1,29 +1,28 @@
 /**
- * How one flush round makes its bytes durable. A round that touches few files flushes them in place,
- * at one fdatasync each. A round that touches many writes its bytes once more, into the journal, and
- * pays one fdatasync for all of them; so do the small ones that follow it.
+ * Chooses how a flush round makes its data durable. A few files are flushed in place, at one
+ * fdatasync each. With many, the data is also written to the journal, at one fdatasync in total.
  */
 
-/** Files up to which a round flushes in place; chosen by the `log` bench. */
-export const inPlaceFilesMax = 4;
+/** Tuned with the `log` benchmark. */
+const maxInPlaceFiles = 4;
 
-/** With this many bytes for each file writing twice costs more than flushing the files. */
-export const journalBytesPerFileMax = 256 * 1024;
+/** Above this average, writing the data twice costs more than flushing each file. */
+const maxJournalBytesPerFile = 256 * 1024;
 
 /** One log's share of a round. */
 export interface FlushShare {
   readonly files: number;
   readonly bytes: number;
-  /** Bytes that the journal does not have lie below: they must be flushed where they are. */
+  /** Earlier bytes are neither flushed nor journaled, so the journal alone would leave a hole. */
   readonly inPlaceOnly: boolean;
-  /** False if the bytes are not in their file yet: only the journal can store them at once. */
+  /** False if the bytes are not in their file yet, so that only the journal can store them now. */
   readonly isWritten: boolean;
 }
 
 /**
- * Rounds for which the journal goes on after one that touched many files. Writes of many logs end one by
- * one, so between two large rounds lie small ones: to leave the journal at each would write every log by
- * itself the next time.
+ * How many rounds keep using the journal after one that touched many files. Writes complete one by
+ * one, so small rounds occur between large ones. Leaving the journal at each would make every log
+ * write separately again.
  */
 export const stickyJournalRounds = 16;
 
@@ -33,7 +32,7 @@ export interface FlushPlan {
   readonly journalRoundsLeft: number;
 }
 
-/** Decides for one round; `journalRoundsLeft` is what the round before came to, 0 at first. */
+/** `journalRoundsLeft` comes from the previous round's plan, and is initially 0. */
 export function planFlush(shares: readonly FlushShare[], journalRoundsLeft: number): FlushPlan {
   let files = 0;
   let bytes = 0;
@@ -41,8 +40,8 @@ export function planFlush(shares: readonly FlushShare[], journalRoundsLeft: numb
     files += share.files;
     bytes += share.bytes;
   }
-  if (bytes > files * journalBytesPerFileMax) return { method: 'in-place', journalRoundsLeft: 0 };
-  if (files > inPlaceFilesMax) return { method: 'journal', journalRoundsLeft: stickyJournalRounds };
+  if (bytes > files * maxJournalBytesPerFile) return { method: 'in-place', journalRoundsLeft: 0 };
+  if (files > maxInPlaceFiles) return { method: 'journal', journalRoundsLeft: stickyJournalRounds };
   if (journalRoundsLeft > 0) return { method: 'journal', journalRoundsLeft: journalRoundsLeft - 1 };
   return { method: 'in-place', journalRoundsLeft: 0 };
 }

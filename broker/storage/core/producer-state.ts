@@ -1,50 +1,48 @@
 /**
- * Idempotence: which batches of which producer the log holds, so that a retry is answered with the
- * offset of its first copy instead of being appended again (rules B6.2 to B6.4).
+ * Idempotent producer state. Remembers each producer's latest batches, so that a retry gets the
+ * original offset instead of being appended twice (rules B6.2 to B6.4).
  *
- * What is remembered of a producer is a pure function of the log: every replica that has the same
- * batches knows the same of it, by replay as well, and the leader's check only reads it. Producers are
- * forgotten by the time in the log; and, when there are too many, in the order of their last batch.
+ * The remembered batches are derived from the log alone, so all replicas and replays agree on them.
+ * Producers expire by *log time*, the largest timestamp seen so far, and the least recently active
+ * are evicted when there are too many.
  *
- * The time in the log is the largest timestamp so far, and one batch may move it by years. So it counts
- * for a producer from when its last batch was taken, whatever the records said by then: a retry comes
- * soon after that, and has to find the producer here.
- *
- * Invariant: per producer the remembered batches are those last appended, oldest first, of one run of sequences.
+ * One batch can advance log time by years. A producer's age therefore counts from no earlier than
+ * the wall-clock time of its last append, so that a prompt retry still finds it.
  */
-import { PackedProducerTable } from './earlier-producers.ts';
-import { KnownProducer, type RememberedBatch } from './known-producer.ts';
+
+import { limits } from '../../../proto/model/limits.ts';
 import {
   noProducers,
   type PackedProducers,
+  PackedProducerTable,
   type ProducerEntry,
   packProducers,
+  type RememberedBatch,
 } from './packed-producers.ts';
 import { everyRule, type LogRules } from './rules.ts';
 
-/** Sequences go from 0 to 2^31 - 1 and begin again at 0. */
+/** Sequence numbers wrap from 2^31 - 1 to 0. */
 const sequenceModulus = 2 ** 31;
 
-/** Producers of one log that are objects; with one more all are packed. */
-const recentMax = 4_096;
+/** Above this many producer objects in one log, all are packed into bytes. */
+const maxRecentProducers = 4_096;
 
-/** What of a batch matters for idempotence; `producerId` -1 for a producer without. */
+/** The header fields that matter for idempotence. `producerId` is -1 if it is not used. */
 export interface ProducerBatch {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
-  /** Offsets that the batch spans, less one; its sequences span as many. */
+  /** Also the difference between the batch's first and last sequence. */
   readonly lastOffsetDelta: number;
   readonly baseOffset: number;
   readonly maxTimestamp: number;
 }
 
-/** The whole state at one offset, as plain data for a snapshot. */
 export interface ProducerSnapshot {
   /** The state covers exactly the batches below this offset. */
   readonly endOffset: number;
   readonly largestTimestamp: number;
-  /** In the order of their last batch, which is the order in which they may be forgotten. */
+  /** Ordered from least to most recently written, which is the eviction order. */
   readonly producers: PackedProducers;
 }
 
@@ -61,7 +59,6 @@ export type SequenceVerdict =
         | 'UNKNOWN_PRODUCER';
     };
 
-/** Bounds of the state: by log time and by number. */
 export interface ProducerStateSettings {
   readonly expiryMs: number;
   readonly maxProducers: number;
@@ -70,14 +67,14 @@ export interface ProducerStateSettings {
 
 const append: SequenceVerdict = { kind: 'append' };
 
-/** Mutable: owned by one partition log; lost in a crash and rebuilt from snapshot and log. */
+/** Owned by one log, and rebuilt after a crash from a snapshot plus the later batches. */
 export class ProducerState {
   readonly #settings: ProducerStateSettings;
   readonly #rules: LogRules;
-  /** Each producer is in one of the two, and the last batches of the earlier ones came first. */
-  #earlier: PackedProducerTable;
+  /** Each producer is in exactly one of these two. Packed ones wrote before all recent ones. */
+  #packed: PackedProducerTable;
   readonly #recent = new Map<number, KnownProducer>();
-  /** Whose batch was the last, unless it is forgotten: mostly the next one is its too. */
+  /** The producer of the last batch, which usually sends the next one too. */
   #latest: KnownProducer | undefined;
   #largestTimestamp: number;
 
@@ -85,37 +82,38 @@ export class ProducerState {
     this.#settings = settings;
     this.#rules = settings.rules ?? everyRule;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
-    this.#earlier = new PackedProducerTable(snapshot?.producers ?? noProducers);
+    this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
   }
 
-  /** Decides about a batch before it is appended. Its own base offset does not matter yet. */
+  /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
   check(batch: ProducerBatch): SequenceVerdict {
     if (batch.producerId < 0) return append;
-    const entry = this.#live(batch.producerId);
+    const entry = this.#findUnexpired(batch.producerId);
     if (entry === undefined) {
       const isFirst = batch.baseSequence === 0 || !this.#rules.knowsProducers;
-      return isFirst ? append : refuse('UNKNOWN_PRODUCER');
+      return isFirst ? append : reject('UNKNOWN_PRODUCER');
     }
     const isFenced = batch.producerEpoch < entry.epoch;
-    if (isFenced) return this.#rules.fencesProducers ? refuse('PRODUCER_FENCED') : append;
+    if (isFenced) return this.#rules.fencesProducers ? reject('PRODUCER_FENCED') : append;
     if (batch.producerEpoch > entry.epoch) {
-      return batch.baseSequence === 0 ? append : refuse('OUT_OF_ORDER_SEQUENCE');
+      return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
     }
     const verdict = checkSequence(entry.batches(), batch);
     return verdict.kind === 'reject' && !this.#rules.refusesGaps ? append : verdict;
   }
 
   /**
-   * Takes note of a batch that the log now holds, at the time of the wall clock; a replay does not know when
-   * that was, and says that it is now. Followers and recovery do so without a check.
+   * Records an appended batch. Followers and recovery call this without `check`. A replay passes
+   * the current wall-clock time, since the original append time is unknown.
    */
-  apply(batch: ProducerBatch, takenMs: number): void {
+  apply(batch: ProducerBatch, appendTimeMs: number): void {
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
     if (batch.producerId < 0) return;
-    const before = this.#known(batch.producerId);
-    const isSame = before !== undefined && goesOn(before, batch) && this.#rules.remembersFive;
+    const before = this.#find(batch.producerId);
+    const isSame =
+      before !== undefined && continuesSequence(before, batch) && this.#rules.remembersFive;
     const producer = isSame ? before : new KnownProducer(batch.producerId, batch.producerEpoch);
-    producer.lastTimestamp = Math.max(this.#largestTimestamp, takenMs);
+    producer.lastTimestamp = Math.max(this.#largestTimestamp, appendTimeMs);
     producer.remember({
       firstSequence: batch.baseSequence,
       lastSequence: sequenceAfter(batch.baseSequence, batch.lastOffsetDelta),
@@ -124,54 +122,53 @@ export class ProducerState {
     });
     if (producer === this.#latest) return;
     this.#latest = producer;
-    // Removed first, so that the map's order is the order of last batches.
-    if (!this.#recent.delete(batch.producerId)) this.#earlier.remove(batch.producerId);
+    // Delete before inserting, to keep the map ordered by last write.
+    if (!this.#recent.delete(batch.producerId)) this.#packed.remove(batch.producerId);
     this.#recent.set(batch.producerId, producer);
-    if (this.#count > this.#settings.maxProducers) this.#forgetOldest();
-    if (this.#recent.size > recentMax) this.#packRecent();
+    if (this.#count > this.#settings.maxProducers) this.#evictOldest();
+    if (this.#recent.size > maxRecentProducers) this.#packRecent();
   }
 
-  /** The state as plain data; `endOffset` is the log end that it covers. */
+  /** Returns a snapshot for a log that ends at `endOffset`, without expired producers. */
   snapshot(endOffset: number): ProducerSnapshot {
-    for (const [id] of this.#recent) if (this.#live(id) === undefined) this.#forget(id);
+    for (const [id] of this.#recent) if (this.#findUnexpired(id) === undefined) this.#forget(id);
     const sinceMs = this.#largestTimestamp - this.#settings.expiryMs;
-    const producers = this.#packed(sinceMs);
-    // Those that have expired leave the memory too.
+    const producers = this.#packAll(sinceMs);
+    // Free the memory of the expired producers too.
     if (producers.count < this.#count)
-      this.#earlier = new PackedProducerTable(this.#earlier.packWith(noProducers, sinceMs));
+      this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
     return { endOffset, largestTimestamp: this.#largestTimestamp, producers };
   }
 
   get #count(): number {
-    return this.#earlier.count + this.#recent.size;
+    return this.#packed.count + this.#recent.size;
   }
 
-  #packed(sinceMs: number): PackedProducers {
-    return this.#earlier.packWith(packProducers([...this.#recent.values()].map(entryOf)), sinceMs);
+  #packAll(sinceMs: number): PackedProducers {
+    return this.#packed.packWith(packProducers([...this.#recent.values()].map(toEntry)), sinceMs);
   }
 
   #packRecent(): void {
-    this.#earlier = new PackedProducerTable(this.#packed(Number.NEGATIVE_INFINITY));
+    this.#packed = new PackedProducerTable(this.#packAll(Number.NEGATIVE_INFINITY));
     this.#recent.clear();
     this.#latest = undefined;
   }
 
-  /** The entry of a producer that log time has not expired. */
-  #live(producerId: number): KnownProducer | undefined {
-    const entry = this.#known(producerId);
+  #findUnexpired(producerId: number): KnownProducer | undefined {
+    const entry = this.#find(producerId);
     if (entry === undefined) return undefined;
     const expired = entry.lastTimestamp + this.#settings.expiryMs < this.#largestTimestamp;
     return expired ? undefined : entry;
   }
 
-  #known(producerId: number): KnownProducer | undefined {
+  #find(producerId: number): KnownProducer | undefined {
     if (this.#latest?.producerId === producerId) return this.#latest;
-    return this.#recent.get(producerId) ?? knownOf(this.#earlier.find(producerId));
+    return this.#recent.get(producerId) ?? fromEntry(this.#packed.find(producerId));
   }
 
-  #forgetOldest(): void {
-    if (this.#earlier.count > 0) {
-      this.#earlier.removeOldest();
+  #evictOldest(): void {
+    if (this.#packed.count > 0) {
+      this.#packed.removeOldest();
       return;
     }
     const [oldest] = this.#recent.keys();
@@ -185,15 +182,16 @@ export class ProducerState {
 }
 
 /**
- * False where the sequences begin anew: in another epoch, or in the same for a leader that had forgotten the producer.
- * Told from the batch and not by the time, since each replica lets go of what has expired at its own moment.
+ * False if the sequence restarts, in a new epoch or because the leader had forgotten the producer.
+ * Decided from the batch rather than from time, since replicas expire producers at different
+ * moments.
  */
-function goesOn(before: KnownProducer, batch: ProducerBatch): boolean {
+function continuesSequence(before: KnownProducer, batch: ProducerBatch): boolean {
   if (before.epoch !== batch.producerEpoch) return false;
   return batch.baseSequence !== 0 || before.batches().at(-1)?.lastSequence === sequenceModulus - 1;
 }
 
-function knownOf(entry: ProducerEntry | undefined): KnownProducer | undefined {
+function fromEntry(entry: ProducerEntry | undefined): KnownProducer | undefined {
   if (entry === undefined) return undefined;
   const producer = new KnownProducer(entry.producerId, entry.epoch);
   producer.lastTimestamp = entry.lastTimestamp;
@@ -201,35 +199,82 @@ function knownOf(entry: ProducerEntry | undefined): KnownProducer | undefined {
   return producer;
 }
 
-function entryOf(producer: KnownProducer): ProducerEntry {
+function toEntry(producer: KnownProducer): ProducerEntry {
   const { producerId, epoch, lastTimestamp } = producer;
   return { producerId, epoch, lastTimestamp, batches: producer.batches() };
 }
 
-/** Same producer, same epoch: a copy of a remembered batch, the next one, or neither. */
+/** Within one producer epoch, a batch is a duplicate, the next in sequence, or an error. */
 function checkSequence(
   remembered: readonly RememberedBatch[],
   batch: ProducerBatch,
 ): SequenceVerdict {
   const lastSequence = sequenceAfter(batch.baseSequence, batch.lastOffsetDelta);
-  const copy = remembered.find(
+  const duplicate = remembered.find(
     (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
   );
-  if (copy !== undefined) return { kind: 'duplicate', batch: copy };
+  if (duplicate !== undefined) return { kind: 'duplicate', batch: duplicate };
 
   const last = remembered.at(-1);
   if (last === undefined || batch.baseSequence === sequenceAfter(last.lastSequence, 1)) {
     return append;
   }
-  // Half of the circle counts as the past: in flight are at most a few batches.
+  // Sequences wrap, so treat half of the range as the past. Only a few batches are ever in flight.
   const behind = (last.lastSequence - lastSequence + sequenceModulus) % sequenceModulus;
-  return refuse(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
+  return reject(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
 }
 
 function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % sequenceModulus;
 }
 
-function refuse(code: Extract<SequenceVerdict, { kind: 'reject' }>['code']): SequenceVerdict {
+function reject(code: Extract<SequenceVerdict, { kind: 'reject' }>['code']): SequenceVerdict {
   return { kind: 'reject', code };
+}
+
+const fieldsPerBatch = 4;
+const ringSize = limits.producerBatchesRemembered;
+const emptyRing: readonly number[] = Array.from({ length: ringSize * fieldsPerBatch }, () => 0);
+
+/**
+ * The recent batches of one producer in one epoch (rule B6.2). Stored as plain numbers and updated
+ * in place: with many partitions, per-batch objects would live long enough to be promoted by the GC.
+ */
+class KnownProducer {
+  readonly producerId: number;
+  readonly epoch: number;
+  /** See `ProducerEntry.lastTimestamp`. */
+  lastTimestamp = -1;
+  #count = 0;
+  /** A ring buffer of the latest batches. */
+  readonly #ring = emptyRing.slice();
+
+  constructor(producerId: number, epoch: number) {
+    this.producerId = producerId;
+    this.epoch = epoch;
+  }
+
+  /** Adds a batch, overwriting the oldest once the ring is full. */
+  remember(batch: RememberedBatch): void {
+    const at = (this.#count++ % ringSize) * fieldsPerBatch;
+    this.#ring[at] = batch.firstSequence;
+    this.#ring[at + 1] = batch.lastSequence;
+    this.#ring[at + 2] = batch.baseOffset;
+    this.#ring[at + 3] = batch.lastOffset;
+  }
+
+  /** Oldest first. */
+  batches(): RememberedBatch[] {
+    const batches: RememberedBatch[] = [];
+    for (let index = Math.max(0, this.#count - ringSize); index < this.#count; index++) {
+      const at = (index % ringSize) * fieldsPerBatch;
+      batches.push({
+        firstSequence: this.#ring[at] ?? 0,
+        lastSequence: this.#ring[at + 1] ?? 0,
+        baseOffset: this.#ring[at + 2] ?? 0,
+        lastOffset: this.#ring[at + 3] ?? 0,
+      });
+    }
+    return batches;
+  }
 }

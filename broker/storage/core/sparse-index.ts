@@ -1,19 +1,18 @@
 /**
- * The sparse index of one segment: every so many bytes the offset, the byte position and the largest
- * timestamp seen so far. It only says where to begin reading; the batches themselves decide. So it
- * may be lost at any time and is rebuilt from the segment.
+ * The sparse offset and time index of one segment. It only says where to start scanning, so it can
+ * be lost at any time and rebuilt from the segment.
  *
- * It may begin in the middle of its segment: a log is written on, and read at its end, without anybody
- * reading what it held before. That is put in front when somebody needs it.
+ * An index may start in the middle of its segment, which lets a log be appended to and tailed
+ * without reading its older data. The missing front is prepended on demand.
  *
- * Entries are three numbers in one flat array (offset, position, max timestamp before the position):
- * no object per entry.
+ * To avoid an object per entry, entries are triples in one flat array: offset, byte position, and
+ * the largest timestamp before that position.
  */
 
 /** Bytes of log between two entries: 2,000 entries for a segment of the default size. */
 export const indexIntervalBytes = 64 * 1024;
 
-const width = 3;
+const fieldsPerEntry = 3;
 
 /** Where to begin a scan. */
 export interface IndexEntry {
@@ -21,7 +20,6 @@ export interface IndexEntry {
   readonly position: number;
 }
 
-/** What is known of a batch when it is added to a segment. */
 export interface IndexedBatch {
   readonly baseOffset: number;
   readonly position: number;
@@ -29,7 +27,6 @@ export interface IndexedBatch {
   readonly maxTimestamp: number;
 }
 
-/** Mutable: owned by one segment. Lives in memory only, its snapshot goes to the index store. */
 export class SparseIndex {
   #entries: number[];
   #firstTimestamp: number;
@@ -43,7 +40,7 @@ export class SparseIndex {
     this.#indexedTo = snapshot?.indexedTo ?? 0;
   }
 
-  /** Knows nothing of the batches below a byte position. */
+  /** Creates an empty index that does not cover the bytes below `position`. */
   static startingAt(position: number, firstTimestamp = -1): SparseIndex {
     return new SparseIndex({
       entries: [],
@@ -53,12 +50,12 @@ export class SparseIndex {
     });
   }
 
-  /** Byte position below which nobody has looked; it only falls. Until it is 0 nothing is known by time. */
+  /** The first byte position covered. Timestamp lookups are valid only once this is 0. */
   get indexedFrom(): number {
     return Math.min(this.#entries[1] ?? this.#indexedTo, this.#indexedTo);
   }
 
-  /** Byte position up to which batches have been added: behind a place that nobody could read it stays. */
+  /** The end of the contiguously indexed bytes. It does not advance past a corrupt range. */
   get indexedTo(): number {
     return this.#indexedTo;
   }
@@ -84,12 +81,12 @@ export class SparseIndex {
     if (batch.position <= this.#indexedTo) this.#indexedTo = batch.position + batch.bytes;
   }
 
-  /** Takes the index of the batches that end where this one begins, or before that at bad bytes. */
+  /** Prepends the index of the preceding bytes, which may have ended early at corruption. */
   prepend(front: SparseIndex): void {
     if (front.#indexedTo < this.indexedFrom) this.#indexedTo = front.#indexedTo;
     const largest = front.#largestTimestamp;
     const own = this.#entries.map((number, at) =>
-      at % width === 2 ? Math.max(number, largest) : number,
+      at % fieldsPerEntry === 2 ? Math.max(number, largest) : number,
     );
     this.#entries = front.#entries.concat(own);
     this.#firstTimestamp = Math.max(this.#firstTimestamp, front.#firstTimestamp);
@@ -106,10 +103,10 @@ export class SparseIndex {
     return this.#lastWhere((at) => (this.#entries[at + 2] ?? -1) < timestamp);
   }
 
-  /** Forgets what lies at or above a byte position. The largest timestamp may then be too large. */
+  /** Drops the entries at or above `position`. `largestTimestamp` may then be an overestimate. */
   truncate(position: number): void {
     let keep = this.#entries.length;
-    while (keep > 0 && (this.#entries[keep - 2] ?? 0) >= position) keep -= width;
+    while (keep > 0 && (this.#entries[keep - 2] ?? 0) >= position) keep -= fieldsPerEntry;
     this.#entries.length = keep;
     if (this.#indexedTo > position) this.#indexedTo = position;
   }
@@ -123,22 +120,21 @@ export class SparseIndex {
     };
   }
 
-  /** Binary search for the last entry that satisfies a test which is true up to some point. */
-  #lastWhere(holds: (at: number) => boolean): IndexEntry | undefined {
+  /** Binary search for the last entry that matches. The matching entries must form a prefix. */
+  #lastWhere(matches: (at: number) => boolean): IndexEntry | undefined {
     let low = 0;
-    let high = this.#entries.length / width;
+    let high = this.#entries.length / fieldsPerEntry;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (holds(middle * width)) low = middle + 1;
+      if (matches(middle * fieldsPerEntry)) low = middle + 1;
       else high = middle;
     }
     if (low === 0) return undefined;
-    const at = (low - 1) * width;
+    const at = (low - 1) * fieldsPerEntry;
     return { offset: this.#entries[at] ?? 0, position: this.#entries[at + 1] ?? 0 };
   }
 }
 
-/** Everything of an index, as plain data. */
 export interface IndexSnapshot {
   readonly entries: readonly number[];
   readonly firstTimestamp: number;

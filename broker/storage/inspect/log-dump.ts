@@ -4,26 +4,26 @@ import { compressionNames } from '../../../proto/records/compression-id.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { type LogKey, logName } from '../log-key.ts';
-import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { type ScannedBatch, type ScanResult, scanFile } from '../segment-scan.ts';
-import type { OfflineDirectory } from './stopped-directory.ts';
+import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
+import { type ScannedBatch, type ScanResult, scanFile } from '../segment/segment-scan.ts';
+import type { OfflineDirectory } from './offline-directory.ts';
 
-/** Which part of which log. Offsets are half-open. */
+/** Selects the offset range [from, to) of one log. */
 export interface DumpRequest {
   readonly key: LogKey;
   readonly from: number;
   readonly to: number;
   readonly what: 'batches' | 'records';
-  /** Awaited after each portion: without that the lines would pile up before a slow reader. */
+  /** Awaited after about every MiB of input, so that slow output applies backpressure. */
   readonly drain?: () => Promise<void>;
 }
 
-const portionBytes = 1024 * 1024;
+const drainIntervalBytes = 1024 * 1024;
 
-/** One line of a dump: plain data, for a table or for JSON. Bytes that are no text are base64. */
+/** One output row, for a table or JSON. */
 export type DumpLine = Readonly<Record<string, string | number | boolean | null>>;
 
-/** Calls back for each batch or record; bad bytes are a line of their own and end their segment. */
+/** Emits a line per batch or record. Corruption gets its own line and skips to the next segment. */
 export async function dumpLog(
   directory: OfflineDirectory,
   request: DumpRequest,
@@ -32,14 +32,14 @@ export async function dumpLog(
   if (request.what === 'records') await loadCodecs();
   const folder = `${directory.path}/logs/${logName(request.key)}`;
   const files = await listSegmentFiles(directory.fs, folder);
-  for (const [at, file] of files.entries()) {
+  for (const [index, file] of files.entries()) {
     if (file.baseOffset >= request.to) return;
-    if ((files[at + 1]?.baseOffset ?? request.to) <= request.from) continue;
+    if ((files[index + 1]?.baseOffset ?? request.to) <= request.from) continue;
     await dumpSegment(directory, { request, file, onLine });
   }
 }
 
-/** Batches of one that is not installed are lines that say so. */
+/** A codec that is not installed is reported per batch instead. */
 async function loadCodecs(): Promise<void> {
   for (const name of compressionNames) await loadCompression(name).catch(() => undefined);
 }
@@ -70,12 +70,12 @@ async function dumpSegment(
       if (header.lastOffset < request.from) return 'continue';
       if (request.what === 'batches') onLine(batchLine(file, batch));
       else for (const line of recordLines(batch, request)) onLine(line);
-      return position + header.byteLength - from < portionBytes ? 'continue' : 'stop';
+      return position + header.byteLength - from < drainIntervalBytes ? 'continue' : 'stop';
     });
     await request.drain?.();
   } while (end.kind === 'stopped' && (end.nextOffset ?? 0) < request.to);
   if (end.kind !== 'bad') return;
-  onLine({ file: file.path, position: end.position, bad: end.reason ?? 'bad bytes' });
+  onLine({ file: file.path, position: end.position, bad: end.reason ?? 'invalid batch' });
 }
 
 function batchLine(file: SegmentFile, { header, position }: ScannedBatch): DumpLine {
@@ -108,18 +108,18 @@ function* recordLines(
 }
 
 function recordLine(cursor: RecordCursor): DumpLine {
-  const headers = cursor.headers().map(({ key, value }) => [key, textOf(value)]);
+  const headers = cursor.headers().map(({ key, value }) => [key, formatBytes(value)]);
   return {
     offset: cursor.offset,
     timestamp: cursor.timestamp,
-    key: textOf(cursor.key()),
-    value: textOf(cursor.value()),
+    key: formatBytes(cursor.key()),
+    value: formatBytes(cursor.value()),
     headers: headers.length === 0 ? null : JSON.stringify(headers),
   };
 }
 
-/** Bytes that are UTF-8 as text, all others as base64. */
-function textOf(bytes: Buffer | null): string | null {
+/** Returns valid UTF-8 as text, and anything else as base64. */
+function formatBytes(bytes: Buffer | null): string | null {
   if (bytes === null) return null;
   const text = bytes.toString('utf8');
   return text.includes('\uFFFD') ? `base64:${bytes.toString('base64')}` : text;

@@ -1,18 +1,18 @@
 /**
- * `highwater log verify`: every batch of a stopped node's logs is checked: form, checksum, order of
- * offsets and epochs, and that records and indexes agree with the files. Nothing is changed.
+ * `highwater log verify`: a read-only check of a stopped node's logs. Verifies each batch's
+ * framing, checksum, offset and epoch, and that the metadata and indexes match the files.
  */
 
 import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
 import { type LogKey, logName } from '../log-key.ts';
-import type { LogMetadata } from '../log-record.ts';
-import { mayContainValidBatch } from '../recovery-verdict.ts';
-import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { type ScanResult, scanFile } from '../segment-scan.ts';
-import { type OfflineDirectory, strayLogs } from './stopped-directory.ts';
+import type { LogMetadata } from '../log-metadata.ts';
+import { mayContainValidBatch } from '../recovery/tail-verdict.ts';
+import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
+import { type ScanResult, scanFile } from '../segment/segment-scan.ts';
+import { type OfflineDirectory, strayLogs } from './offline-directory.ts';
 
-/** What is wrong with a log, where. A torn tail is no fault: the next start cuts it. */
+/** A torn tail is not reported as a problem, because the next startup truncates it. */
 export interface LogProblem {
   readonly log: string;
   readonly file: string | undefined;
@@ -20,12 +20,11 @@ export interface LogProblem {
   readonly reason: string;
 }
 
-/** What was found. */
 export interface VerifyReport {
   readonly logs: number;
   readonly batches: number;
   readonly bytes: number;
-  /** Logs whose last bytes the next start will cut. */
+  /** The logs that end in a torn write. */
   readonly torn: readonly string[];
   readonly faults: readonly LogProblem[];
 }
@@ -33,99 +32,117 @@ export interface VerifyReport {
 export interface VerifyOptions {
   /** All logs if absent. */
   readonly keys?: Iterable<LogKey>;
-  /** Called after each segment with what it has come to. */
-  readonly onProgress?: (sofar: VerifyReport) => void;
-  /** Ends it after the segment that is being read; what was found until then is the report. */
+  /** Called after each segment with the report so far. */
+  readonly onProgress?: (report: VerifyReport) => void;
+  /** Stops after the current segment and returns a partial report. */
   readonly signal?: AbortSignal;
 }
 
-/** Checks the logs one after the other. */
 export async function verifyLogs(
   directory: OfflineDirectory,
-  { keys, onProgress: tell = () => undefined, signal }: VerifyOptions = {},
+  { keys, onProgress: onProgress = () => undefined, signal }: VerifyOptions = {},
 ): Promise<VerifyReport> {
-  const sheet: Sheet = { logs: 0, batches: 0, bytes: 0, torn: [], faults: [], tell, signal };
+  const state: VerifyState = {
+    logs: 0,
+    batches: 0,
+    bytes: 0,
+    torn: [],
+    faults: [],
+    onProgress,
+    signal,
+  };
   const active = new Set(directory.store.activeKeys().map(logName));
   for (const key of keys ?? [...directory.store.keys(), ...(await strayLogs(directory))]) {
     if (signal?.aborted === true) break;
-    sheet.logs++;
-    await verifyLog(directory, sheet, { key, isActive: active.has(logName(key)) });
+    state.logs++;
+    await verifyLog(directory, state, { key, isActive: active.has(logName(key)) });
   }
-  return sheet;
+  return state;
 }
 
-interface Sheet {
+interface VerifyState {
   logs: number;
   batches: number;
   bytes: number;
   readonly torn: string[];
   readonly faults: LogProblem[];
-  tell(sofar: VerifyReport): void;
+  onProgress(report: VerifyReport): void;
   readonly signal: AbortSignal | undefined;
 }
 
 async function verifyLog(
   directory: OfflineDirectory,
-  sheet: Sheet,
+  state: VerifyState,
   log: { readonly key: LogKey; readonly isActive: boolean },
 ): Promise<void> {
   const name = logName(log.key);
-  const fault = (reason: string, file?: string, position?: number): void => {
-    sheet.faults.push({ log: name, file, position, reason });
+  const addProblem = (reason: string, file?: string, position?: number): void => {
+    state.faults.push({ log: name, file, position, reason });
   };
-  const record = directory.store.metadata(log.key);
-  if (record === undefined) return fault('no record knows it: the next start leaves it aside');
-  if (record === 'damaged') return fault('its record is unreadable');
-  if (record.damage !== undefined) fault(`damaged at offset ${record.damage.at}, not yet refilled`);
+  const metadata = directory.store.metadata(log.key);
+  if (metadata === undefined)
+    return addProblem('the log folder has no metadata, so the node will ignore it');
+  if (metadata === 'damaged') return addProblem('the log metadata is corrupt');
+  if (metadata.damage !== undefined)
+    addProblem(`marked as damaged at offset ${metadata.damage.at} and not yet re-replicated`);
   if (log.isActive && directory.redo?.isDamaged === true)
-    fault('the journal is damaged: what it had stored of this log may be missing');
+    addProblem('the flush journal is damaged, so stored records of this log may be missing');
 
   const files = await listSegmentFiles(directory.fs, `${directory.path}/logs/${name}`);
   const [first] = files;
-  if (first !== undefined && first.baseOffset > record.logStartOffset)
-    fault('what lies before it is missing', first.path, 0);
-  const stored = directory.redo?.storedTo.get(name) ?? record.recoveryPoint;
+  if (first !== undefined && first.baseOffset > metadata.logStartOffset)
+    addProblem('the preceding segment is missing', first.path, 0);
+  const stored = directory.redo?.storedTo.get(name) ?? metadata.recoveryPoint;
   let next: number | undefined;
   let epoch = -1;
   for (const [at, file] of files.entries()) {
-    if (sheet.signal?.aborted === true) return;
+    if (state.signal?.aborted === true) return;
     if (next !== undefined && file.baseOffset !== next) {
-      fault(`it does not follow offset ${next}`, file.path, 0);
+      addProblem(`the segment does not start at the expected offset ${next}`, file.path, 0);
     }
-    const end = await verifySegment(directory, { key: log.key, file, record, epoch, sheet, fault });
-    sheet.tell(sheet);
+    const end = await verifySegment(directory, {
+      key: log.key,
+      file,
+      metadata,
+      epoch,
+      state,
+      addProblem,
+    });
+    state.onProgress(state);
     next = end.nextOffset ?? file.baseOffset;
     epoch = end.epoch;
     if (end.kind !== 'bad') continue;
     const isAbove = file.baseOffset === stored.segmentBase && end.position >= stored.position;
     const isTail = at === files.length - 1 && (isAbove || file.baseOffset > stored.segmentBase);
-    const behind = { from: end.position, above: next };
-    if (isTail && !(log.isActive && (await mayContainValidBatch(directory, file, behind))))
-      sheet.torn.push(name);
-    else fault(end.reason ?? 'bad bytes', file.path, end.position);
+    const rest = { from: end.position, above: next };
+    if (isTail && !(log.isActive && (await mayContainValidBatch(directory, file, rest))))
+      state.torn.push(name);
+    else addProblem(end.reason ?? 'invalid batch', file.path, end.position);
   }
-  const point = record.recoveryPoint.offset;
-  if ((next ?? record.logStartOffset) < point)
-    fault(`it ends at offset ${next ?? record.logStartOffset}; ${point} had been stored`);
+  const point = metadata.recoveryPoint.offset;
+  if ((next ?? metadata.logStartOffset) < point)
+    addProblem(
+      `the log ends at offset ${next ?? metadata.logStartOffset}, but was stored up to ${point}`,
+    );
 }
 
 interface SegmentCheck {
   readonly key: LogKey;
   readonly file: SegmentFile;
-  readonly record: LogMetadata;
+  readonly metadata: LogMetadata;
   readonly epoch: number;
-  readonly sheet: Sheet;
-  fault(reason: string, file?: string, position?: number): void;
+  readonly state: VerifyState;
+  addProblem(reason: string, file?: string, position?: number): void;
 }
 
 async function verifySegment(
   directory: OfflineDirectory,
   check: SegmentCheck,
 ): Promise<ScanResult> {
-  const { key, file, record, sheet } = check;
+  const { key, file, metadata, state } = check;
   const indexed = new Map<number, number>();
   const segment = { baseOffset: file.baseOffset, bytes: file.bytes };
-  // After a stop that was not clean the next start makes the indexes anew.
+  // After an unclean shutdown, the next startup discards the indexes anyway.
   const index = directory.redo === undefined ? directory.indexes.load(key, segment) : undefined;
   const entries = index?.snapshot().entries ?? [];
   for (let at = 0; at < entries.length; at += 3)
@@ -140,21 +157,21 @@ async function verifySegment(
     stopAtUnreadable: true,
   };
   const end = await scanFile(directory.handles, file.path, range, ({ header, position }) => {
-    sheet.batches++;
-    sheet.bytes += header.byteLength;
-    const isKept = header.baseOffset >= record.logStartOffset;
-    const isRecorded = isKept && header.baseOffset < record.recoveryPoint.offset;
-    const known = epochAt(record.epochs, offset(header.baseOffset));
-    if (isRecorded && known !== header.leaderEpoch) {
-      const said = `the record says epoch ${String(known)}`;
-      check.fault(`epoch ${header.leaderEpoch}, but ${said}`, file.path, position);
+    state.batches++;
+    state.bytes += header.byteLength;
+    const isRetained = header.baseOffset >= metadata.logStartOffset;
+    const isCheckpointed = isRetained && header.baseOffset < metadata.recoveryPoint.offset;
+    const known = epochAt(metadata.epochs, offset(header.baseOffset));
+    if (isCheckpointed && known !== header.leaderEpoch) {
+      const reason = `leader epoch ${header.leaderEpoch} does not match the epoch history, which has ${String(known)}`;
+      check.addProblem(reason, file.path, position);
     }
     if (indexed.get(position) === header.baseOffset) indexed.delete(position);
     return 'continue';
   });
   for (const position of indexed.keys()) {
     if (end.kind === 'bad' && position >= end.position) continue;
-    check.fault('the index points where no batch begins', file.path, position);
+    check.addProblem('an index entry does not point to the start of a batch', file.path, position);
   }
   return end;
 }

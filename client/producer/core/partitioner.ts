@@ -6,7 +6,7 @@
  * yields fewer and larger batches. They then move to a partition with a small backlog, so a stalled
  * leader stops receiving new records.
  */
-import { shortBytes, writeShortAscii } from '../../../proto/records/short-ascii.ts';
+import { shortBytes, writeShortAscii } from '../../../proto/records/record-writer.ts';
 
 const seed = 0x9747b28c;
 const mixer = 0x5bd1e995;

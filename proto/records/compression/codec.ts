@@ -1,13 +1,18 @@
-import type { BatchError } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-error.ts';
 import type { CompressionId } from '../compression-id.ts';
 
-/** One way to compress the records of a batch. Synchronous: batches are small and bounded. */
+/** Compresses a batch's records. Synchronous, because batches are limited in size. */
 export interface CompressionCodec {
   readonly id: CompressionId;
   compress(bytes: Buffer): Buffer;
   /**
-   * At most `bytesMax` bytes, or a fault; the bound holds before the memory is spent. Malformed input
-   * may throw whatever the library throws: the caller turns it into CORRUPT_BATCH.
+   * Enforces `maxBytes` before allocating the output. May throw on malformed input, which the
+   * caller reports as CORRUPT_BATCH.
    */
-  decompress(bytes: Buffer, bytesMax: number): Buffer | BatchError;
+  decompress(bytes: Buffer, maxBytes: number): Buffer | BatchError;
+}
+
+/** The error for a decompression bomb. */
+export function tooLarge(maxBytes: number): BatchError {
+  return batchError('RECORD_TOO_LARGE', `records decompress to more than ${maxBytes} bytes`);
 }

@@ -1,11 +1,10 @@
 /**
- * Codecs by id. gzip comes with Node; the others are optional packages, loaded when first wanted, so
- * that everything else works without them. A missing one is UNSUPPORTED_COMPRESSION and says what
- * to install.
+ * The codec registry. gzip is built into Node. The other codecs are optional packages, loaded on
+ * demand. A missing one fails with UNSUPPORTED_COMPRESSION and names the package to install.
  */
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { type BatchError, batchError } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-error.ts';
 import {
   type CompressionId,
   type CompressionName,
@@ -17,10 +16,9 @@ import { gzipCodec } from './gzip.ts';
 
 const loaded = new Map<CompressionId, CompressionCodec>([[1, gzipCodec]]);
 
-/** npm packages of the optional codecs, as the user would install them. */
 const packages = { snappy: 'snappy', lz4: 'lz4-napi', zstd: '@bokuweb/zstd-wasm' } as const;
 
-/** Makes a codec usable; done once for each codec that a connection may meet. */
+/** Loads a codec so that it can be used synchronously. Idempotent. */
 export async function loadCompression(name: CompressionName): Promise<void> {
   if (name === 'none' || name === 'gzip' || loaded.has(compressionId(name))) return;
   try {
@@ -34,17 +32,16 @@ export async function loadCompression(name: CompressionName): Promise<void> {
   }
 }
 
-/** True once the codec may be used. */
 export function isCompressionLoaded(id: CompressionId): boolean {
   return id === 0 || loaded.has(id);
 }
 
-/** The codec of an id; undefined for `none` and for one that is not loaded. */
+/** Returns undefined for `none` and for codecs that are not loaded. */
 export function findCodec(id: CompressionId): CompressionCodec | undefined {
   return loaded.get(id);
 }
 
-/** Decompresses the records of one batch within the bounds of bytes and ratio. Never throws. */
+/** Decompresses a batch's records, up to `decompressionLimit`. Never throws. */
 export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchError {
   const codec = loaded.get(id);
   if (codec === undefined) {
@@ -55,15 +52,15 @@ export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchErro
   }
   try {
     return codec.decompress(bytes, decompressionLimit(bytes.length));
-  } catch (caught) {
-    const text = caught instanceof Error ? caught.message : String(caught);
+  } catch (error) {
+    const text = error instanceof Error ? error.message : String(error);
     return batchError('CORRUPT_BATCH', `${compressionNames[id]}: ${text}`);
   }
 }
 
 /**
- * A batch that would be legal uncompressed is never a bomb, however well it compresses; beyond that
- * the ratio counts, and in the end the bytes.
+ * The maximum decompressed size. Anything that would be a legal batch uncompressed is allowed.
+ * Beyond that, both the compression ratio and the absolute size are limited.
  */
 export function decompressionLimit(compressedBytes: number): number {
   const byRatio = Math.max(limits.maxBatchBytes, compressedBytes * limits.maxDecompressionRatio);

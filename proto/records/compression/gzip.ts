@@ -1,28 +1,23 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
-import type { BatchError } from '../batch-fault.ts';
+import type { BatchError } from '../batch-error.ts';
 import type { CompressionCodec } from './codec.ts';
-import { tooLarge } from './too-large.ts';
+import { tooLarge } from './codec.ts';
 
-/** gzip, from Node itself. */
 export const gzipCodec: CompressionCodec = {
   id: 1,
   compress: (bytes) => gzipSync(bytes),
-  decompress: (bytes, bytesMax) =>
-    boundedBy(bytesMax, () => gunzipSync(bytes, { maxOutputLength: bytesMax })),
+  decompress: (bytes, maxBytes) =>
+    catchOutputLimit(maxBytes, () => gunzipSync(bytes, { maxOutputLength: maxBytes })),
 };
 
-/** Node's zlib stops at `maxOutputLength` with this code, before it allocates more. */
-export function boundedBy(bytesMax: number, run: () => Buffer): Buffer | BatchError {
+/** Converts the error that zlib throws on reaching `maxOutputLength` to a `BatchError`. */
+export function catchOutputLimit(maxBytes: number, run: () => Buffer): Buffer | BatchError {
   try {
     return run();
-  } catch (caught) {
-    if (
-      caught instanceof RangeError &&
-      'code' in caught &&
-      caught.code === 'ERR_BUFFER_TOO_LARGE'
-    ) {
-      return tooLarge(bytesMax);
+  } catch (error) {
+    if (error instanceof RangeError && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
+      return tooLarge(maxBytes);
     }
-    throw caught;
+    throw error;
   }
 }

@@ -1,17 +1,112 @@
-/** LZ4 in its frame format with independent blocks, the only form that Kafka's clients take. */
-import type { CompressionCodec } from './codec.ts';
-import { lz4DecompressedBytes } from './lz4-frame.ts';
-import { tooLarge } from './too-large.ts';
+/** LZ4 in the frame format with independent blocks, the only form that Kafka clients accept. */
+
+import { type BatchError, batchError } from '../batch-error.ts';
+import { type CompressionCodec, tooLarge } from './codec.ts';
 
 export async function loadLz4(): Promise<CompressionCodec> {
   const { compressFrameSync, decompressFrameSync } = await import('lz4-napi');
   return {
     id: 3,
     compress: (bytes) => compressFrameSync(bytes),
-    decompress(bytes, bytesMax) {
-      const size = lz4DecompressedBytes(bytes, bytesMax);
+    decompress(bytes, maxBytes) {
+      const size = lz4DecompressedBytes(bytes, maxBytes);
       if (typeof size !== 'number') return size;
-      return size > bytesMax ? tooLarge(bytesMax) : decompressFrameSync(bytes);
+      return size > maxBytes ? tooLarge(maxBytes) : decompressFrameSync(bytes);
     },
   };
+}
+
+const magic = 0x184d2204;
+const flag = {
+  dictionary: 1 << 0,
+  contentSize: 1 << 3,
+  blockChecksum: 1 << 4,
+  independent: 1 << 5,
+};
+const storedBit = 0x8000_0000;
+
+/**
+ * Measures a frame without decompressing it, since it need not declare its size and the library
+ * allocates without limit. Returns the exact size, or an upper bound that is within `maxBytes`.
+ *
+ * | bytes  | field                                                                        |
+ * |-------:|------------------------------------------------------------------------------|
+ * |      4 | magic 0x184D2204, little-endian                                              |
+ * |      1 | FLG: 2 content checksum, 3 content size, 4 block checksum, 5 independent, 0 dictionary |
+ * |      1 | BD: 4–6 block size, 4 = 64 KiB … 7 = 4 MiB                                   |
+ * | 8, 4   | content size, dictionary id, if FLG says so                                  |
+ * |      1 | header checksum                                                              |
+ * |      4 | block length, highest bit: stored as it is; then the block, then its checksum |
+ * |      4 | 0: end of the blocks, then the content checksum, if FLG says so              |
+ */
+function lz4DecompressedBytes(frame: Buffer, maxBytes: number): number | BatchError {
+  if (frame.length < 7 || frame.readUInt32LE(0) !== magic) return corrupt('invalid frame header');
+  const flags = frame.readUInt8(4);
+  if ((flags & flag.dictionary) !== 0) return corrupt('dictionaries are not supported');
+  if ((flags & flag.independent) === 0) return corrupt('dependent blocks are not supported');
+  const maxBlockBytes = decodeMaxBlockBytes(frame.readUInt8(5));
+  if (maxBlockBytes === undefined) return corrupt('invalid block size');
+
+  const checksumBytes = (flags & flag.blockChecksum) === 0 ? 0 : 4;
+  const from = 7 + ((flags & flag.contentSize) === 0 ? 0 : 8);
+  // Try the cheap per-block bound first, and parse the sequences only if it is too high.
+  const bound = sumBlocks(frame, { from, checksumBytes }, () => maxBlockBytes);
+  if (typeof bound !== 'number' || bound <= maxBytes) return bound;
+  return sumBlocks(frame, { from, checksumBytes }, (at, to) => blockBytes(frame, at, to));
+}
+
+/** Sums the block sizes, using `measure` for compressed blocks. */
+function sumBlocks(
+  frame: Buffer,
+  blocks: { readonly from: number; readonly checksumBytes: number },
+  measure: (from: number, to: number) => number,
+): number | BatchError {
+  let total = 0;
+  let at = blocks.from;
+  while (at + 4 <= frame.length) {
+    const word = frame.readUInt32LE(at);
+    if (word === 0) return total;
+    const length = word % storedBit;
+    const from = at + 4;
+    if (from + length + blocks.checksumBytes > frame.length) return corrupt('incomplete block');
+    total += word >= storedBit ? length : measure(from, from + length);
+    at = from + length + blocks.checksumBytes;
+  }
+  return corrupt('the frame has no end mark');
+}
+
+function decodeMaxBlockBytes(descriptor: number): number | undefined {
+  const code = (descriptor >> 4) & 0b111;
+  return code < 4 ? undefined : 2 ** (8 + 2 * code);
+}
+
+/** Adds up the literals and matches of one block, following its sequences. */
+function blockBytes(frame: Buffer, from: number, to: number): number {
+  let total = 0;
+  let at = from;
+  const readLength = (nibble: number): number => {
+    let length = nibble;
+    if (nibble === 15) {
+      let byte = 255;
+      while (byte === 255 && at < to) {
+        byte = frame.readUInt8(at++);
+        length += byte;
+      }
+    }
+    return length;
+  };
+  while (at < to) {
+    const token = frame.readUInt8(at++);
+    const literals = readLength(token >> 4);
+    at += literals;
+    total += literals;
+    if (at >= to) break; // The last sequence has literals only.
+    at += 2;
+    total += readLength(token & 15) + 4;
+  }
+  return total;
+}
+
+function corrupt(reason: string): BatchError {
+  return batchError('CORRUPT_BATCH', `lz4: ${reason}`);
 }

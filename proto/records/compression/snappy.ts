@@ -9,16 +9,16 @@
  * |     4 | least compatible version                               |
  * |     4 | length of the next block, big-endian; then the block … |
  *
- * Both are read. Raw is written: every client reads it, some read nothing else.
+ * Both forms are read. The raw form is written, because some clients support only that.
  */
-import { type BatchError, batchError } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-error.ts';
 import type { CompressionCodec } from './codec.ts';
-import { tooLarge } from './too-large.ts';
+import { tooLarge } from './codec.ts';
 
 const xerialMagic = Buffer.from('82534e4150505900', 'hex');
 const xerialHeaderBytes = 16;
-/** Each costs a call, however little it holds. In the Java library's blocks of 32 KiB the largest batch has 2,048. */
-const xerialBlocksMax = 8_192;
+/** Each block costs a native call. With Java's 32 KiB blocks, the largest batch has 2,048. */
+const maxXerialBlocks = 8_192;
 
 type Uncompress = (block: Buffer) => Buffer;
 
@@ -28,42 +28,42 @@ export async function loadSnappy(): Promise<CompressionCodec> {
   return {
     id: 2,
     compress: (bytes) => compressSync(bytes),
-    decompress: (bytes, bytesMax) =>
+    decompress: (bytes, maxBytes) =>
       bytes.subarray(0, xerialMagic.length).equals(xerialMagic)
-        ? decompressFramed(bytes, bytesMax, uncompress)
-        : decompressRaw(bytes, bytesMax, uncompress),
+        ? decompressFramed(bytes, maxBytes, uncompress)
+        : decompressRaw(bytes, maxBytes, uncompress),
   };
 }
 
 function decompressRaw(
   bytes: Buffer,
-  bytesMax: number,
+  maxBytes: number,
   uncompress: Uncompress,
 ): Buffer | BatchError {
   const length = blockLength(bytes);
-  if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: no length');
-  return length > bytesMax ? tooLarge(bytesMax) : uncompress(bytes);
+  if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: invalid block length');
+  return length > maxBytes ? tooLarge(maxBytes) : uncompress(bytes);
 }
 
 function decompressFramed(
   bytes: Buffer,
-  bytesMax: number,
+  maxBytes: number,
   uncompress: Uncompress,
 ): Buffer | BatchError {
   const blocks: Buffer[] = [];
   let total = 0;
   let at = xerialHeaderBytes;
   while (at < bytes.length) {
-    if (blocks.length === xerialBlocksMax)
-      return batchError('CORRUPT_BATCH', `snappy: more than ${xerialBlocksMax} blocks`);
-    if (bytes.length - at < 4) return batchError('CORRUPT_BATCH', 'snappy: a cut frame');
+    if (blocks.length === maxXerialBlocks)
+      return batchError('CORRUPT_BATCH', `snappy: more than ${maxXerialBlocks} blocks`);
+    if (bytes.length - at < 4) return batchError('CORRUPT_BATCH', 'snappy: incomplete frame');
     const end = at + 4 + bytes.readUInt32BE(at);
-    if (end > bytes.length) return batchError('CORRUPT_BATCH', 'snappy: a cut block');
+    if (end > bytes.length) return batchError('CORRUPT_BATCH', 'snappy: incomplete block');
     const block = bytes.subarray(at + 4, end);
     const length = blockLength(block);
-    if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: no length');
+    if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: invalid block length');
     total += length;
-    if (total > bytesMax) return tooLarge(bytesMax);
+    if (total > maxBytes) return tooLarge(maxBytes);
     blocks.push(uncompress(block));
     at = end;
   }

@@ -99,7 +99,7 @@ it('inspects logs whose stores are missing without creating new stores', async (
   for (const store of ['meta', 'index']) await rm(join(data, store), { recursive: true });
   const before = await readdir(data);
   const checked = await run(logVerifyCommand, '--data', data);
-  expect(checked.output).toContain('no record knows it');
+  expect(checked.output).toContain('has no metadata');
   expect(checked.code).toBe(4);
   expect((await run(logDumpCommand, log, '--records', '--data', data)).output).toContain(
     'key=gone',

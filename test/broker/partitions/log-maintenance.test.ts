@@ -5,7 +5,7 @@ import { LogMaintenance } from '../../../broker/replication/log-maintenance.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ReplicaNode } from '../../../broker/replication/replica-node.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
-import type { FoundDamage } from '../../../broker/storage/scrub/log-scrubber.ts';
+import type { FoundDamage } from '../../../broker/storage/cleaner/log-scrubber.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
@@ -211,7 +211,7 @@ it.each([
     const reading = Promise.resolve(drivers[0]?.log.borrow(offset(at), range));
     await expect(world.run(reading)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
     await world.settle(6_000);
-    expect(damages).toMatchObject([{ at, reason: 'the checksum differs' }]);
+    expect(damages).toMatchObject([{ at, reason: 'checksum mismatch' }]);
   }
   maintenance.stop();
 });
@@ -233,7 +233,7 @@ it('so is a segment that a reader misses in a log that is open', async () => {
   await expect(read(at)).rejects.toThrow();
   await world.settle(6_000);
   maintenance.stop();
-  expect(damages).toMatchObject([{ at, reason: 'it ends early' }]);
+  expect(damages).toMatchObject([{ at, reason: 'unexpected end of file' }]);
 });
 
 it('so are bad bytes that hold up a compaction, which is not told as done', async () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/log-context.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import {

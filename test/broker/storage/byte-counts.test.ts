@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { maxConcurrentByteCounts } from '../../../broker/storage/log-bytes.ts';
+import { maxConcurrentByteCounts } from '../../../broker/storage/log-context.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { LogWorld } from './log-world.ts';

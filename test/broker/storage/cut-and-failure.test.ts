@@ -1,7 +1,7 @@
 /** Cuts, deletions and failures of the disk that meet in one log. */
 import { expect, test } from 'vitest';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {

@@ -1,6 +1,6 @@
 /** A log that is deleted while it waits for its turn to be opened. */
 import { expect, test } from 'vitest';
-import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/log-context.ts';
 import { LogChanges, logTables } from '../../../broker/storage/log-store.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { keyOf, LogWorld } from './log-world.ts';

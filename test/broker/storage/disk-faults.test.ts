@@ -1,6 +1,6 @@
 /** What a log does when the disk says no: rules B5.1 to B5.4 and B5.9, by injection. */
 import { describe, expect, test } from 'vitest';
-import type { LogFailure, PartitionLog } from '../../../broker/storage/partition-log.ts';
+import type { LogFailure, PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
@@ -195,7 +195,7 @@ describe('a disk that fails', () => {
     flipBit(world.disk, path, 8 * 300);
     await world.start();
     expect(world.directory.recovered).toMatchObject([
-      { verdict: 'damaged', logEndOffset: 0, reason: 'the checksum differs' },
+      { verdict: 'damaged', logEndOffset: 0, reason: 'checksum mismatch' },
     ]);
     expect(world.directory.recovered[0]?.keptPaths).toHaveLength(1);
     expect(world.log().damage).toMatchObject({ at: 0 });

@@ -1,6 +1,6 @@
 /** Open files that several share. */
 import { expect, test } from 'vitest';
-import { HandlePool } from '../../../broker/storage/handle-pool.ts';
+import { HandlePool } from '../../../broker/storage/segment/handle-pool.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 
 test('a file is made although somebody just looked for it in vain', async () => {

@@ -1,6 +1,6 @@
 /** Files of the journal are written over: behind the newest block lies what producers have chosen. */
 import { expect, test } from 'vitest';
-import { blockAlignment, encodeBlock } from '../../../broker/storage/journal-format.ts';
+import { blockAlignment, encodeBlock } from '../../../broker/storage/flush/journal-format.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';

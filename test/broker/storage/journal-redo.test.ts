@@ -1,11 +1,10 @@
 /** What a start makes of journal files that are not as they were written. */
 import { expect, test } from 'vitest';
 import { everyRule } from '../../../broker/storage/core/rules.ts';
-import { HandlePool } from '../../../broker/storage/handle-pool.ts';
-import { encodeBlock } from '../../../broker/storage/journal-format.ts';
-import { redoJournal } from '../../../broker/storage/journal-redo.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
-import { RedoWriter } from '../../../broker/storage/redone-writes.ts';
+import { encodeBlock } from '../../../broker/storage/flush/journal-format.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
+import { RedoWriter, redoJournal } from '../../../broker/storage/recovery/journal-redo.ts';
+import { HandlePool } from '../../../broker/storage/segment/handle-pool.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { findNode } from '../../support/runtime/directory-tree.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';

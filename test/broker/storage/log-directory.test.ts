@@ -27,7 +27,7 @@ describe('a data directory', () => {
     const again = await DataDirectory.open(disk.mount(), '/data');
     expect(again.identity).toEqual(identity);
     expect(() => again.assertIdentity(identity.clusterId, nodeId(4))).toThrow(
-      /belongs to node 3, not 4: .*data and node-id.*empty directory/,
+      /belongs to node 3, not 4.*--data and --node-id.*empty directory/,
     );
     const other = clusterId('00000000-0000-4000-8000-00000000000c');
     expect(() => again.assertIdentity(other, identity.nodeId)).toThrow(/belongs to cluster/);

@@ -5,7 +5,7 @@
 
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
 import type { SequenceVerdict } from '../../../broker/storage/core/producer-state.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { decodeBatches, type FoundRecord } from './cleaner/keyed-batches.ts';

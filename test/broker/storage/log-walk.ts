@@ -1,6 +1,6 @@
 /** A random walk over the logs of one directory, each step checked against the model. */
 import type { LogRules } from '../../../broker/storage/core/rules.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { decodeBatches } from './cleaner/keyed-batches.ts';

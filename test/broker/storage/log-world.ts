@@ -2,7 +2,7 @@
 
 import { everyRule, type LogRules } from '../../../broker/storage/core/rules.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
-import { indexTables } from '../../../broker/storage/index-store.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import {
   defaultLogConfig,
   type LogConfig,
@@ -11,7 +11,7 @@ import {
 import { LogDirectory } from '../../../broker/storage/log-directory.ts';
 import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import { indexTables } from '../../../broker/storage/segment/index-store.ts';
 import {
   clusterId,
   nodeId,

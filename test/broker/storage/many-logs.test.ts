@@ -1,6 +1,6 @@
 /** What many logs that wake, rest, recover or close at once ask of the disk: they share, and take turns. */
 import { expect, test } from 'vitest';
-import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/log-context.ts';
 import {
   allOf,
   failWith,

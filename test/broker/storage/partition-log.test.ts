@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';

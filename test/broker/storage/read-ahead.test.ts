@@ -1,6 +1,6 @@
 /** Goal: who reads on finds the next piece read, and never one that is void. Method: a log on a memory disk. */
 import { expect, test } from 'vitest';
-import type { LogRead } from '../../../broker/storage/log-reader.ts';
+import type { LogRead } from '../../../broker/storage/log/log-reader.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';

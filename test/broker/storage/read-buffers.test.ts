@@ -3,8 +3,8 @@
  * itself, and a log on a memory disk whose readers give back, keep, or are cut short.
  */
 import { describe, expect, test } from 'vitest';
-import type { LogRead } from '../../../broker/storage/log-reader.ts';
-import { ReadBufferPool } from '../../../broker/storage/read-buffers.ts';
+import type { LogRead } from '../../../broker/storage/log/log-reader.ts';
+import { ReadBufferPool } from '../../../broker/storage/log/read-buffer-pool.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';

@@ -1,6 +1,6 @@
 /** A reader whose records are deleted between its decision and its read meets no fault of the disk. */
 import { expect, test } from 'vitest';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { LogWorld } from './log-world.ts';
 

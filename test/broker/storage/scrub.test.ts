@@ -3,7 +3,7 @@
  * mercy meanwhile. Method: a log on a memory disk with a flipped bit, and a slow throttle.
  */
 import { expect, test } from 'vitest';
-import type { ScrubReport } from '../../../broker/storage/scrub/log-scrubber.ts';
+import type { ScrubReport } from '../../../broker/storage/cleaner/log-scrubber.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
@@ -46,7 +46,7 @@ test('a flipped bit is found with its place, and the bytes are kept', async () =
   const world = await sealed();
   damage(world);
   const report = await world.run(scrub(world, 1e9));
-  expect(report?.damage).toMatchObject({ at: 3, reason: 'the checksum differs' });
+  expect(report?.damage).toMatchObject({ at: 3, reason: 'checksum mismatch' });
   const kept = report?.damage?.keptPath ?? '';
   world.powerLoss(new SeededRandom(1), 'drop');
   expect(world.disk.file(kept).size).toBeGreaterThan(600);
@@ -81,7 +81,7 @@ test('the segment that is written to is searched as far as it is flushed, and it
   const log = world.log();
   flipBit(world.disk, `${folder}/00000000000000000008.log`, 8 * 900);
   const first = await world.run(scrub(world, 1e9));
-  expect(first?.damage).toMatchObject({ at: 9, reason: 'the checksum differs' });
+  expect(first?.damage).toMatchObject({ at: 9, reason: 'checksum mismatch' });
   log.append([batch({ baseOffset: 10, payload: 10 })]);
   await world.settle(3_600_000);
   expect((await world.run(scrub(world, 1e9)))?.damage).toEqual(first?.damage);

@@ -1,7 +1,7 @@
 /** A walk in the background leaves the event loop to others. */
 import { expect, test } from 'vitest';
-import { HandlePool } from '../../../broker/storage/handle-pool.ts';
-import { scanThrottled } from '../../../broker/storage/segment-walk.ts';
+import { scanThrottled } from '../../../broker/storage/cleaner/throttled-scan.ts';
+import { HandlePool } from '../../../broker/storage/segment/handle-pool.ts';
 import { writeAll } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { LogTail, TailCache } from '../../../broker/storage/tail-cache.ts';
+import { LogTail, TailCache } from '../../../broker/storage/log/tail-cache.ts';
 
 const bytes = Buffer.alloc(10);
 

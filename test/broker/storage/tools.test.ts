@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { type DumpLine, dumpLog } from '../../../broker/storage/inspect/log-dump.ts';
 import { verifyLogs } from '../../../broker/storage/inspect/log-verify.ts';
-import { withOfflineDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
+import { withOfflineDirectory } from '../../../broker/storage/inspect/offline-directory.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
-import { stampBatch } from '../../../proto/records/batch-stamp.ts';
+import { stampBatch } from '../../../proto/records/batch-header.ts';
 import { loadZstd } from '../../../proto/records/compression/zstd.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
@@ -76,7 +76,7 @@ describe('the tools for a stopped directory', () => {
     const world = await stopped();
     flipBit(world.disk, `${path}/00000000000000000000.log`, 8 * 300);
     const { faults } = await look(world, (directory) => verifyLogs(directory));
-    expect(faults[0]).toMatchObject({ position: 261, reason: 'the checksum differs' });
+    expect(faults[0]).toMatchObject({ position: 261, reason: 'checksum mismatch' });
   });
 
   test('verify misses the first segment too', async () => {
@@ -84,14 +84,14 @@ describe('the tools for a stopped directory', () => {
     const disk = world.disk.mount(world.time.clock);
     await world.run(disk.remove(`${path}/00000000000000000000.log`));
     const { faults } = await look(world, (directory) => verifyLogs(directory));
-    expect(faults).toMatchObject([{ position: 0, reason: 'what lies before it is missing' }]);
+    expect(faults).toMatchObject([{ position: 0, reason: 'the preceding segment is missing' }]);
   });
 
   test('verify that is ended reports what it has found so far', async () => {
     const world = await stopped();
     flipBit(world.disk, `${path}/00000000000000000000.log`, 8 * 300);
     const stop = new AbortController();
-    const choice = { signal: stop.signal, tell: () => stop.abort() };
+    const choice = { signal: stop.signal, onProgress: () => stop.abort() };
     const report = await look(world, (directory) => verifyLogs(directory, choice));
     expect(report).toMatchObject({ logs: 1, batches: 1, faults: [{ position: 261 }] });
   });
@@ -107,7 +107,7 @@ describe('the tools for a stopped directory', () => {
     const world = await stopped();
     await world.spoilRecord();
     const { faults } = await look(world, (directory) => verifyLogs(directory));
-    expect(faults).toMatchObject([{ reason: 'its record is unreadable' }]);
+    expect(faults).toMatchObject([{ reason: 'the log metadata is corrupt' }]);
   });
 
   test('verify takes half a batch behind what was stored for a torn tail, not for a fault', async () => {

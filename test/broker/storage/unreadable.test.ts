@@ -36,7 +36,7 @@ async function unreadable(file = '02.log'): Promise<LogWorld> {
 test('it is damage from there on, which is cut and filled again', async () => {
   const world = await unreadable();
   const found = await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
-  expect(found?.damage).toMatchObject({ at: 3, reason: 'the disk cannot read it' });
+  expect(found?.damage).toMatchObject({ at: 3, reason: 'unreadable disk sector' });
   const log = world.log();
   await world.run(log.markDamage(offset(3)));
   log.setHighWatermark(offset(3));
@@ -56,7 +56,7 @@ test('where the log is still written to it goes on, and is cut there and filled 
   const path = `/data/logs/${logName(keyOf(0))}/00000000000000000008.log`;
   const throttle = new TokenBucket(world.clock, 1e9);
   const found = await world.run(world.directory.scrub(keyOf(0), throttle, path));
-  expect(found?.damage).toMatchObject({ at: 9, reason: 'the disk cannot read it' });
+  expect(found?.damage).toMatchObject({ at: 9, reason: 'unreadable disk sector' });
   await world.run(log.markDamage(offset(9)));
   log.setHighWatermark(offset(9));
   expect(await world.run(log.truncateTo(offset(9), { keepCopy: false }))).toBe(9);
@@ -119,7 +119,7 @@ test('compaction leaves it to the search for damage, and the node goes on', asyn
     mayDropTombstones: true,
   };
   const report = await world.run(world.directory.compact(keyOf(0), request));
-  expect(report).toMatchObject({ kind: 'damaged', damage: { reason: 'the disk cannot read it' } });
+  expect(report).toMatchObject({ kind: 'damaged', damage: { reason: 'unreadable disk sector' } });
   expect(world.fatal).toBeUndefined();
 });
 

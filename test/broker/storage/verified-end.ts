@@ -1,6 +1,6 @@
 import type { LogRules } from '../../../broker/storage/core/rules.ts';
+import { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { PartitionLog } from '../../../broker/storage/partition-log.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { batch } from './batches.ts';

@@ -1,7 +1,7 @@
 /** What `log verify` says of a node that was killed is what its next start finds. */
 import { expect, test } from 'vitest';
 import { verifyLogs } from '../../../broker/storage/inspect/log-verify.ts';
-import { withOfflineDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
+import { withOfflineDirectory } from '../../../broker/storage/inspect/offline-directory.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';

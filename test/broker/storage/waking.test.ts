@@ -1,8 +1,8 @@
 /** What a log reads when it is used again, after a rest or a crash: little, however much it holds. */
 import { describe, expect, test } from 'vitest';
 import { defaultLogConfig } from '../../../broker/storage/log-config.ts';
+import { maxConcurrentIndexScans } from '../../../broker/storage/log-context.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { maxConcurrentIndexScans } from '../../../broker/storage/segment-index.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { type FileOperation, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';

@@ -1,7 +1,7 @@
 /** What random walks over the logs of a directory found, told one by one. */
 import { expect, test } from 'vitest';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../broker/storage/log-config.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';

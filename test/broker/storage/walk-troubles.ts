@@ -1,5 +1,5 @@
 /** Rare steps of a walk: what a disk does to a log, what an operator asks of it, and crashes in between. */
-import type { LogFailure } from '../../../broker/storage/partition-log.ts';
+import type { LogFailure } from '../../../broker/storage/log/partition-log.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {
   allOf,

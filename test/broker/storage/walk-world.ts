@@ -1,11 +1,11 @@
 /** What a walk draws by chance: settings, bounds, batches with keys, and passes of compaction. */
 import type { CompactionReport } from '../../../broker/storage/cleaner/log-compactor.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import {
   defaultLogConfig,
   type LogConfig,
   type LogLimits,
 } from '../../../broker/storage/log-config.ts';
-import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { stampBatch } from '../../../proto/records/batch-stamp.ts';
+import { stampBatch } from '../../../proto/records/batch-header.ts';
 import type { Send } from '../history/operation.ts';
 import { auditReplicas } from './audit-replicas.ts';
 import { readReplica } from './read-replica.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { BufferPool } from '../../../client/producer/buffer-pool.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../../proto/records/batch-header.ts';
 
 const target = 512 * 1024;
 const maxBytes = 8 * 1024 * 1024;

@@ -6,8 +6,8 @@ import {
   type BatchHeader,
   crcMatches,
   readBatchHeader,
+  stampBatch,
 } from '../../../proto/records/batch-header.ts';
-import { stampBatch } from '../../../proto/records/batch-stamp.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 

@@ -1,8 +1,8 @@
 /** What every reader of batches promises, whatever the bytes. */
 import assert from 'node:assert/strict';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { nextBatch } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
 import { decompress, decompressionLimit } from '../../../proto/records/compression/codecs.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
@@ -56,7 +56,7 @@ function recordBytes(bytes: Buffer, header: BatchHeader): Buffer {
 /** Writes records with the deltas that they have, which a builder would choose itself. */
 class RecordCopier extends RecordWriter {
   get written(): Buffer {
-    return this.joined();
+    return this.joinChunks();
   }
 
   copy(cursor: RecordCursor): void {

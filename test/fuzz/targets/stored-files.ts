@@ -11,13 +11,14 @@ import {
   encodeBlock,
   type JournalEntry,
   readBlockHeader,
-} from '../../../broker/storage/journal-format.ts';
+} from '../../../broker/storage/flush/journal-format.ts';
 import {
   decodeLogMetadata,
+  decodeProducers,
   encodeLogMetadata,
+  encodeProducers,
   newLogMetadata,
-} from '../../../broker/storage/log-record.ts';
-import { decodeProducers, encodeProducers } from '../../../broker/storage/producer-snapshot.ts';
+} from '../../../broker/storage/log-metadata.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';

@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { crcMatches, readBatchHeader } from '../../../proto/records/batch-header.ts';
+import {
+  crcMatches,
+  nextBatch,
+  readBatchHeader,
+  stampBatch,
+} from '../../../proto/records/batch-header.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
-import { stampBatch } from '../../../proto/records/batch-stamp.ts';
 import { encode, sampleRecords } from './records.ts';
 
 const records = sampleRecords();
@@ -105,7 +108,7 @@ describe('batches back to back', () => {
       damaged.writeInt32BE(length, layout.batchLength);
       expect(nextBatch(damaged, 0)).toMatchObject({
         kind: 'damaged',
-        fault: { code: 'CORRUPT_BATCH' },
+        error: { code: 'CORRUPT_BATCH' },
       });
     }
   });

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { nextBatch } from '../../../proto/records/batch-header.ts';
 import { batchMagic, layout } from '../../../proto/records/batch-layout.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';

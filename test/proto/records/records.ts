@@ -1,8 +1,8 @@
 /** Records for the codec tests, and ours both ways on them. */
 import { expect } from 'vitest';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../proto/records/batch-builder.ts';
-import { type BatchError, batchError } from '../../../proto/records/batch-fault.ts';
-import { nextBatch } from '../../../proto/records/batch-scan.ts';
+import { type BatchError, batchError } from '../../../proto/records/batch-error.ts';
+import { nextBatch } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { PeerRecord } from './peers.ts';
 

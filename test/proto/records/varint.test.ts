@@ -32,7 +32,7 @@ describe('varints', () => {
         expect(sizeOfVarint(value)).toBe(end);
         const reader = new ByteReader(bytes, 0, end);
         expect(reader.varint()).toBe(value);
-        expect(reader).toMatchObject({ at: end, fault: undefined });
+        expect(reader).toMatchObject({ at: end, error: undefined });
       }),
     );
   });
@@ -45,7 +45,7 @@ describe('varints', () => {
         expect(bytes.subarray(0, end)).toEqual(reference(value));
         const reader = new ByteReader(bytes, 0, end);
         expect(reader.varlong()).toBe(value);
-        expect(reader).toMatchObject({ at: end, fault: undefined });
+        expect(reader).toMatchObject({ at: end, error: undefined });
       }),
     );
   });

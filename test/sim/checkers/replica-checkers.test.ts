@@ -3,7 +3,7 @@ import type { Role } from '../../../broker/replication/core/state.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
-import { stampBatch } from '../../../proto/records/batch-stamp.ts';
+import { stampBatch } from '../../../proto/records/batch-header.ts';
 import { leader, metadata, nodes, replica, take } from '../../broker/replication/core/builders.ts';
 import type { ReplicaChange, SeenReplica } from '../cluster/replica-watch.ts';
 import { World } from '../world.ts';

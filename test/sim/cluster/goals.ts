@@ -45,7 +45,7 @@ export const clusterGoals: readonly string[] = [
   // Disks.
   'journal flushed',
   'journal redone',
-  'log-tail-cut',
+  'log-tail-truncated',
   'disk-full',
   'segment read while serving',
   'tight tailCacheBytes',

@@ -63,7 +63,7 @@ export async function simulateCluster(
     if (world.reached.has('quorum recovered')) await addLostVoters(cluster);
     const mayHalt = (): boolean =>
       swarm.isOverBudget ||
-      world.reached.has('log-tail-cut') ||
+      world.reached.has('log-tail-truncated') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
     const isCutShort =

@@ -5,7 +5,7 @@ import type { MemberConnection } from '../../../../broker/coordinator/group/memb
 import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { nextBatch } from '../../../../proto/records/batch-scan.ts';
+import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';

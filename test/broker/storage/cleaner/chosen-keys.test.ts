@@ -1,7 +1,7 @@
 /** Keys whose slots lie side by side make each search of the map pass all of them. */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { hashKey } from '../../../../broker/storage/cleaner/key-hash.ts';
+import { hashKey } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
 
 /** In which sixteenth of a map of 1,024 slots the search for a hash begins. */
 function partOf(hash: Buffer): number {

@@ -1,7 +1,7 @@
 /** What a pass may meet: reads that are under way, cuts, and deletions that came before its exchange. */
 import { expect, test } from 'vitest';
+import type { LogRead } from '../../../../broker/storage/log/log-reader.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
-import type { LogRead } from '../../../../broker/storage/log-reader.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { allOf, hang, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';

@@ -1,7 +1,7 @@
 /** A horizon becomes the base timestamp of its batch. Every replica computes it, so a bad one would spoil them all. */
 import { expect, test } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
-import { OffsetMap } from '../../../../broker/storage/cleaner/core/offset-map.ts';
+import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
 import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';

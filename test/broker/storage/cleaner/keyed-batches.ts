@@ -6,8 +6,7 @@ import {
   type BatchSeal,
   unsequenced,
 } from '../../../../proto/records/batch-builder.ts';
-import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
-import { stampBatch } from '../../../../proto/records/batch-stamp.ts';
+import { readBatchHeader, stampBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 
 /** Key, value (null: the mark of a deleted key), timestamp. */

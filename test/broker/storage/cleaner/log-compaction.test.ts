@@ -5,8 +5,8 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { CompactionReport } from '../../../../broker/storage/cleaner/log-compactor.ts';
+import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig, type LogConfig } from '../../../../broker/storage/log-config.ts';
-import type { PartitionLog } from '../../../../broker/storage/partition-log.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';

@@ -1,10 +1,10 @@
 /** One batch may hold millions of records: compaction leaves the event loop to others inside it. */
 import { expect, test } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
-import { OffsetMap } from '../../../../broker/storage/cleaner/core/offset-map.ts';
-import { buildOffsetMap } from '../../../../broker/storage/cleaner/map-builder.ts';
-import { HandlePool } from '../../../../broker/storage/handle-pool.ts';
-import { scanThrottled } from '../../../../broker/storage/segment-walk.ts';
+import { buildOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
+import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
+import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
+import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';

@@ -1,7 +1,9 @@
 /** A batch bears whatever producer id its sender likes, and every replica has to find it again. */
 import { expect, test } from 'vitest';
-import { PackedProducerTable } from '../../../../broker/storage/core/earlier-producers.ts';
-import { packProducers } from '../../../../broker/storage/core/packed-producers.ts';
+import {
+  PackedProducerTable,
+  packProducers,
+} from '../../../../broker/storage/core/packed-producers.ts';
 
 const count = 1_000;
 

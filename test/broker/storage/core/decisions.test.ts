@@ -7,9 +7,8 @@ import {
   truncateEpochs,
 } from '../../../../broker/storage/core/epoch-history.ts';
 import { planFlush, stickyJournalRounds } from '../../../../broker/storage/core/flush-plan.ts';
+import { retentionStart, shouldRoll } from '../../../../broker/storage/core/log-policies.ts';
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
-import { retentionStart } from '../../../../broker/storage/core/retention-policy.ts';
-import { shouldRoll } from '../../../../broker/storage/core/roll-policy.ts';
 import { SparseIndex } from '../../../../broker/storage/core/sparse-index.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
@@ -179,7 +178,7 @@ describe('the other decisions', () => {
     const many = (bytes: number) => Array.from({ length: 50 }, () => share(bytes));
     expect(planFlush([share(10), share(10)], 0).method).toBe('in-place');
     expect(planFlush(many(10_000), 0).method).toBe('journal');
-    expect(planFlush(many(8_000_000), 3)).toEqual({ way: 'in-place', journalRoundsLeft: 0 });
+    expect(planFlush(many(8_000_000), 3)).toEqual({ method: 'in-place', journalRoundsLeft: 0 });
   });
 
   test('small rounds that follow a large one go through the journal as well, for a while', () => {

@@ -1,7 +1,7 @@
 /** A program makes a producer for each record, and the log remembers them all. */
 import { expect, test } from 'vitest';
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
-import { decodeProducers, encodeProducers } from '../../../../broker/storage/producer-snapshot.ts';
+import { decodeProducers, encodeProducers } from '../../../../broker/storage/log-metadata.ts';
 import { liveBufferBytes, liveHeapBytes } from '../../../support/live-heap.ts';
 
 const settings = { expiryMs: 1_000, maxProducers: 50_000 };

@@ -6,9 +6,9 @@ import {
   type CompactionInput,
   groupSegments,
   planCompaction,
-} from '../../../../../broker/storage/cleaner/core/compaction-plan.ts';
-import { OffsetMap } from '../../../../../broker/storage/cleaner/core/offset-map.ts';
-import { shouldRetainRecord } from '../../../../../broker/storage/cleaner/core/record-verdict.ts';
+  shouldRetainRecord,
+} from '../../../../../broker/storage/core/compaction-policy.ts';
+import { OffsetMap } from '../../../../../broker/storage/core/offset-map.ts';
 
 const hashOf = (key: string): Buffer => createHash('sha256').update(key).digest().subarray(0, 16);
 

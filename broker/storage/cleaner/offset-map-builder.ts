@@ -1,0 +1,85 @@
+/** Builds a compaction pass's map from each key in the dirty section to its latest offset. */
+
+import { createHash, randomBytes } from 'node:crypto';
+import { attributeBits } from '../../../proto/records/batch-layout.ts';
+import { validateRecords } from '../../../proto/records/open-batch.ts';
+import { keyHashBytes, type OffsetMap } from '../core/offset-map.ts';
+import type { ScannedBatch } from '../segment/segment-scan.ts';
+import { RawRecords } from './batch-rewrite.ts';
+import {
+  mayPauseAt,
+  type Pausable,
+  type ScannedSegment,
+  scanThrottled,
+  type ThrottledScanOptions,
+} from './throttled-scan.ts';
+
+export interface DirtySection {
+  /** Oldest first. */
+  readonly segments: readonly (ScannedSegment & { readonly endOffset: number })[];
+  readonly from: number;
+}
+
+/** If built, the map covers the dirty records below `mapEnd`. */
+export type MapBuildResult =
+  | { readonly kind: 'built'; readonly mapEnd: number }
+  | { readonly kind: 'stopped' }
+  | { readonly kind: 'damaged'; readonly path: string; readonly reason: string };
+
+/** Adds keys until the dirty section ends or the map is full. */
+export async function buildOffsetMap(
+  map: OffsetMap,
+  dirty: DirtySection,
+  options: ThrottledScanOptions,
+): Promise<MapBuildResult> {
+  let mapEnd = dirty.from;
+  for (const segment of dirty.segments) {
+    if (segment.endOffset <= dirty.from) continue;
+    let fullAt: number | undefined;
+    const end = await scanThrottled(segment, options, function* (batch): Pausable<
+      'continue' | 'stop'
+    > {
+      if (batch.header.lastOffset < dirty.from) return 'continue';
+      fullAt = yield* putKeys(map, batch, dirty.from);
+      mapEnd = fullAt ?? batch.header.lastOffset + 1;
+      return fullAt === undefined ? 'continue' : 'stop';
+    });
+    if (fullAt !== undefined) break;
+    if (end.kind === 'stopped') return { kind: 'stopped' };
+    if (end.kind === 'bad') {
+      return { kind: 'damaged', path: segment.path, reason: end.reason ?? 'invalid batch' };
+    }
+  }
+  return { kind: 'built', mapEnd };
+}
+
+/** Returns the offset of the first record that did not fit in the map, if any. */
+function* putKeys(
+  map: OffsetMap,
+  { header, chunk }: ScannedBatch,
+  from: number,
+): Pausable<number | undefined> {
+  const isControl = (header.attributes & attributeBits.control) !== 0;
+  if (header.recordCount === 0 || isControl) return undefined;
+  const span = validateRecords(chunk, header);
+  if ('kind' in span) return undefined;
+  const records = new RawRecords(span, header.recordCount);
+  for (let index = 0; records.next(); index++) {
+    if (mayPauseAt(index)) yield;
+    const offset = header.baseOffset + records.offsetDelta;
+    const key = offset < from ? undefined : records.key();
+    if (key !== undefined && !map.put(hashKey(key), offset)) return offset;
+  }
+  return undefined;
+}
+
+/**
+ * Without a salt, an attacker could choose keys that cluster in the map and make every lookup
+ * linear. Real randomness is safe for simulation, since no result depends on the hash values.
+ */
+const salt = randomBytes(16);
+
+/** 128 bits of SHA-256, which makes collisions infeasible. */
+export function hashKey(key: Uint8Array): Buffer {
+  return createHash('sha256').update(salt).update(key).digest().subarray(0, keyHashBytes);
+}

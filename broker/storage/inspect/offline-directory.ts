@@ -1,0 +1,114 @@
+/**
+ * Opens the data directory of a stopped node for inspection. The directory is locked, and nothing
+ * is modified except that a corrupt index store is replaced. After an unclean shutdown, the flush
+ * journal is redone in memory, so the files appear as the next startup will see them.
+ */
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { FileSystem } from '../../../proto/runtime/file-system.ts';
+import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
+import { readCheckedFile } from '../checked-file.ts';
+import { everyRule } from '../core/rules.ts';
+import { type DirectoryIdentity, readIdentity } from '../data-directory.ts';
+import { IoWatchdog } from '../flush/io-watchdog.ts';
+import { type LogKey, logName, parseLogName } from '../log-key.ts';
+import { LogStore, logTables } from '../log-store.ts';
+import { type RedoResult, redoDirectoryJournal } from '../recovery/journal-redo.ts';
+import { HandlePool } from '../segment/handle-pool.ts';
+import { IndexStore, openIndexStore } from '../segment/index-store.ts';
+import { OverlayFileSystem } from './overlay-file-system.ts';
+
+export interface ToolPorts {
+  readonly fs: FileSystem;
+  readonly stores: KeyValueOpener;
+  readonly clock: Clock;
+}
+
+export interface OfflineDirectory {
+  readonly fs: FileSystem;
+  readonly path: string;
+  readonly identity: DirectoryIdentity | undefined;
+  readonly handles: HandlePool;
+  readonly store: LogStore;
+  readonly indexes: IndexStore;
+  /** The result of redoing the journal. Undefined after a clean shutdown. */
+  readonly redo: RedoResult | undefined;
+}
+
+const maxIdleHandles = 16;
+
+/** Keeps the directory open while `inspect` runs. Throws if a running node holds its lock. */
+export async function withOfflineDirectory<Result>(
+  ports: ToolPorts,
+  path: string,
+  inspect: (directory: OfflineDirectory) => Promise<Result>,
+): Promise<Result> {
+  const { fs } = ports;
+  if ((await fs.stat(`${path}/logs`)) === undefined) {
+    throw new HighwaterError('INVALID_CONFIG', `${path} is not the data directory of a broker.`);
+  }
+  const lock = await fs.lock(`${path}/lock`);
+  if (lock === undefined) {
+    throw new HighwaterError('INVALID_CONFIG', `A node is using ${path}; stop it first.`);
+  }
+  const identity = await readIdentity(fs, path);
+  const cleanShutdown = await readCheckedFile(fs, `${path}/clean-stop`);
+  const options = { clock: ports.clock, stalledMs: 60_000, onStalled() {}, onDead() {} };
+  const watchdog = new IoWatchdog(options);
+  const meta = await ports.stores.open(`${path}/meta`, { durability: 'synced', tables: logTables });
+  const index = await openIndexStore(ports.stores, `${path}/index`);
+  const files = new OverlayFileSystem(fs);
+  const handles = new HandlePool(files, maxIdleHandles);
+  const store = new LogStore(meta, watchdog);
+  const indexes = new IndexStore(index, options.clock, () => undefined);
+  try {
+    const redo =
+      cleanShutdown === undefined
+        ? await redoDirectoryJournal(path, store, { fs: files, handles, rules: everyRule })
+        : undefined;
+    return await inspect({ fs: files, path, identity, handles, store, indexes, redo });
+  } finally {
+    watchdog.close();
+    await handles.close();
+    await index.close();
+    await meta.close();
+    await lock.release();
+  }
+}
+
+/** Lists the log folders that have no metadata, except those of logs awaiting removal. */
+export async function strayLogs({ fs, path, store }: OfflineDirectory): Promise<LogKey[]> {
+  const pendingRemovals = new Set(store.pendingRemovals().map(logName));
+  const names = await fs.list(`${path}/logs`);
+  return names.flatMap((name) => {
+    const key = parseLogName(name);
+    const isStray =
+      key !== undefined && store.metadata(key) === undefined && !pendingRemovals.has(name);
+    return isStray ? [key] : [];
+  });
+}
+
+const missingStore: KeyValueStore = {
+  get: () => undefined,
+  range: () => [],
+  commit: () =>
+    Promise.reject(
+      new HighwaterError('STORAGE_ERROR', 'cannot commit: the key-value store does not exist'),
+    ),
+  close: () => Promise.resolve(),
+};
+
+/**
+ * Wraps an opener so that a missing store reads as empty. Opening it normally would create it, and
+ * get in the way of restoring a backup.
+ */
+export function existingStores(
+  stores: KeyValueOpener,
+  exists: (directory: string) => Promise<boolean>,
+): KeyValueOpener {
+  return {
+    open: async (directory, options) =>
+      (await exists(directory)) ? stores.open(directory, options) : missingStore,
+    wipe: (directory) => stores.wipe(directory),
+  };
+}

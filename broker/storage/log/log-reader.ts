@@ -1,0 +1,393 @@
+/**
+ * Reads whole batches from segment files. Every returned batch is verified first, and corruption
+ * fails the read with DAMAGED_LOG (rule B5.4).
+ *
+ * The reader remembers where recent reads ended, so a sequential consumer needs no index lookup and
+ * gets read-ahead.
+ */
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import {
+  type BatchHeader,
+  crcMatches,
+  readBatchHeader,
+} from '../../../proto/records/batch-header.ts';
+import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
+import type { EpochHistory } from '../core/epoch-history.ts';
+import type { LogRules } from '../core/rules.ts';
+import { indexIntervalBytes } from '../core/sparse-index.ts';
+import type { LogContext } from '../log-context.ts';
+import type { LogPosition } from '../log-metadata.ts';
+import type { HandleLease } from '../segment/handle-pool.ts';
+import { corruptionError, type LogBatch, type Segment } from '../segment/segment.ts';
+import {
+  checkBatch,
+  checkEpoch,
+  ignoreUnreadable,
+  readFully,
+  unreadableReason,
+} from '../segment/segment-scan.ts';
+import type { SegmentSet } from '../segment/segment-set.ts';
+import type { PooledBuffer, ReadBufferPool } from './read-buffer-pool.ts';
+
+export interface ReadRequest {
+  readonly from: Offset;
+  /** A soft limit: the first batch is returned even if it is larger. */
+  readonly maxBytes: number;
+  /** Only batches that lie entirely below this offset are returned. */
+  readonly upTo: Offset;
+}
+
+export interface LogRead {
+  /** Each holds one or more whole batches. The first batch may start below the requested offset. */
+  readonly buffers: readonly Buffer[];
+  readonly bytes: number;
+  /** The offset to read next: after the last batch, or the requested offset if there is none. */
+  readonly endOffset: Offset;
+  /**
+   * Returns the buffers to the pool, after which they must not be used. Optional and idempotent:
+   * unreleased buffers are garbage collected.
+   */
+  release(): void;
+}
+
+const maxCachedPositions = 16;
+const minReadAheadBytes = 256 * 1024;
+
+type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'rules'>;
+
+/** A live view of a log's epoch history, and of the truncations that can change it. */
+export interface EpochSource {
+  readonly epochs: EpochHistory;
+  readonly isTruncating: boolean;
+  readonly generation: number;
+}
+
+export class LogReader {
+  readonly #context: ReaderContext;
+  readonly segments: SegmentSet;
+  readonly #log: EpochSource;
+  readonly #readAhead: ReadAhead;
+  /** The end positions of recent reads by offset, oldest first. */
+  readonly #positions = new Map<number, LogPosition>();
+  /** The `SegmentSet.version` for which the positions are valid. */
+  #positionsVersion = 0;
+  /** Keeps a read that started before an invalidation from caching a stale position. */
+  #invalidations = 0;
+
+  constructor(context: ReaderContext, segments: SegmentSet, log: EpochSource) {
+    this.#context = context;
+    this.segments = segments;
+    this.#log = log;
+    this.#readAhead = new ReadAhead(context.buffers);
+  }
+
+  /** Drops cached positions and read-ahead after a truncation, unload or segment swap. */
+  invalidate(): void {
+    this.#positions.clear();
+    this.#readAhead.clear();
+    this.#invalidations++;
+  }
+
+  dropReadAhead(): void {
+    this.#readAhead.clear();
+  }
+
+  /** Reads from a single segment. The caller continues with another read. */
+  read(request: ReadRequest): Promise<LogRead> {
+    return this.segments.retryIfSwapped(() => this.#read(request));
+  }
+
+  async #read(request: ReadRequest): Promise<LogRead> {
+    if (this.#positionsVersion !== this.segments.version) {
+      this.invalidate();
+      this.#positionsVersion = this.segments.version;
+    }
+    const { from, upTo } = request;
+    const segment = this.segments.floor(from);
+    const endOffset = segment?.endOffset ?? upTo;
+    const found =
+      segment === undefined ? emptyRead(from) : await this.#readSegment(segment, request);
+    if (found.bytes > 0 || from >= endOffset || endOffset > upTo) return found;
+    // Offsets have no gaps, so this is data loss. It must be neither skipped nor waited for.
+    throw corruptionError(segment ?? this.segments.active, 0, `offset ${from} is missing`);
+  }
+
+  async #readSegment(segment: Segment, request: ReadRequest): Promise<LogRead> {
+    const invalidations = this.#invalidations;
+    const { generation } = this.#log;
+    const isSequential = this.#positions.has(request.from);
+    const start = await this.#findStart(segment, request.from);
+    // The batches between the index entry and the requested offset are read and skipped.
+    const slack = start.offset === request.from ? 0 : indexIntervalBytes;
+    let wanted = Math.min(request.maxBytes + slack, segment.bytes - start.position);
+    let needed = Math.min(wanted, slack + batchHeaderBytes);
+    if (wanted <= 0) return emptyRead(request.from);
+    const onEnd = (end: LogPosition): void => {
+      if (invalidations !== this.#invalidations) return;
+      this.#remember(segment, end);
+      if (isSequential) this.#prefetch(lease, segment, { end, wanted });
+    };
+    const reading = this.#readAhead.take(start);
+    let prefetched = reading === undefined ? undefined : await reading;
+    const { handles, rules } = this.#context;
+    const lease = await handles.lease(segment.path, 'write');
+    try {
+      for (;;) {
+        const { chunk, count } =
+          prefetched ??
+          (await this.#readChunk(lease, start.position, { wanted, needed }).catch(
+            (error: unknown) => {
+              ignoreUnreadable(error);
+              throw corruptionError(segment, start.position, unreadableReason);
+            },
+          ));
+        prefetched = undefined;
+        const search = {
+          start,
+          request,
+          segment,
+          rules,
+          epochs: this.#epochsSince(generation),
+          onEnd,
+        };
+        const selection = selectBatches(chunk.bytes, count, search);
+        if (selection.kind === 'batches')
+          return { ...selection.read, release: () => chunk.release() };
+        chunk.release();
+        if (selection.kind === 'none') return emptyRead(request.from);
+        // Not even the first requested batch fit, so retry with a larger chunk.
+        const left = segment.bytes - start.position;
+        if (chunk.bytes.length >= left)
+          throw corruptionError(segment, selection.needed, 'incomplete batch');
+        needed = selection.needed;
+        wanted = Math.min(left, Math.max(needed, wanted * 2));
+      }
+    } finally {
+      lease.release();
+    }
+  }
+
+  /** Returns no history if a truncation overlapped the read, whose bytes may predate it. */
+  #epochsSince(generation: number): EpochHistory {
+    const log = this.#log;
+    return log.isTruncating || log.generation !== generation ? [] : log.epochs;
+  }
+
+  /** On an unreadable sector, halves the read down to `needed`, which may lie before the sector. */
+  async #readChunk(
+    { handle }: HandleLease,
+    position: number,
+    { wanted, needed }: { readonly wanted: number; readonly needed: number },
+  ): Promise<ReadChunk> {
+    for (let length = wanted; ; length = Math.max(needed, length >>> 1)) {
+      const chunk = this.#context.buffers.acquire(length);
+      try {
+        return { chunk, count: await readFully(handle, chunk.bytes, position) };
+      } catch (error) {
+        chunk.release();
+        if (length <= needed) throw error;
+        ignoreUnreadable(error);
+      }
+    }
+  }
+
+  /**
+   * Prefetches the next chunk unless it is small. The read is issued synchronously, so that it
+   * overlaps the checksum verification of the current chunk.
+   */
+  #prefetch(
+    lease: HandleLease,
+    segment: Segment,
+    { end, wanted }: { readonly end: LogPosition; readonly wanted: number },
+  ): void {
+    const next = Math.min(wanted, segment.bytes - end.position);
+    if (next < minReadAheadBytes) return;
+    this.#readAhead.begin(end, next, () => {
+      const sharedLease = lease.share();
+      const chunk = { wanted: next, needed: next };
+      return this.#readChunk(sharedLease, end.position, chunk).finally(() => sharedLease.release());
+    });
+  }
+
+  async #findStart(segment: Segment, from: Offset): Promise<LogPosition> {
+    const known = this.#positions.get(from);
+    if (known !== undefined && known.segmentBase === segment.baseOffset) return known;
+    const entry = await this.segments.entryFor(segment, from);
+    return {
+      offset: offset(entry.offset),
+      segmentBase: segment.baseOffset,
+      position: entry.position,
+    };
+  }
+
+  #remember(segment: Segment, end: LogPosition): void {
+    if (end.position >= segment.bytes && segment.kind === 'sealed') return;
+    this.#positions.delete(end.offset);
+    this.#positions.set(end.offset, end);
+    if (this.#positions.size <= maxCachedPositions) return;
+    for (const oldest of this.#positions.keys()) {
+      this.#positions.delete(oldest);
+      return;
+    }
+  }
+}
+
+export function emptyRead(from: Offset): LogRead {
+  return { buffers: [], bytes: 0, endOffset: from, release: releaseNothing };
+}
+
+/** Wraps batches from the tail cache without copying them. */
+export function readFromMemory(batches: readonly LogBatch[], from: Offset): LogRead {
+  let bytes = 0;
+  for (const batch of batches) bytes += batch.bytes.length;
+  return {
+    buffers: batches.map((batch) => batch.bytes),
+    bytes,
+    endOffset: offset(batches.at(-1)?.endOffset ?? from),
+    release: releaseNothing,
+  };
+}
+
+function releaseNothing(): void {
+  // These buffers do not come from the pool.
+}
+
+interface BatchSearch {
+  /** The position of the chunk's first batch. */
+  readonly start: LogPosition;
+  readonly request: ReadRequest;
+  readonly segment: Segment;
+  readonly rules: LogRules;
+  /** Used to verify each batch's leader epoch, which its checksum does not cover. */
+  readonly epochs: EpochHistory;
+  /** Called with the end of the selected batches, before their checksums are verified. */
+  readonly onEnd: (end: LogPosition) => void;
+}
+
+/** `more`: the chunk must be `needed` bytes long to hold the next batch. */
+type Selection =
+  | { readonly kind: 'batches'; readonly read: Omit<LogRead, 'release'> }
+  | { readonly kind: 'none' }
+  | { readonly kind: 'more'; readonly needed: number };
+
+/** Selects and verifies the requested batches within the first `end` bytes of a chunk. */
+function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selection {
+  const { start, request, segment, rules } = search;
+  let nextOffset = start.offset;
+  let epoch = -1;
+  let at = 0;
+  let from: number | undefined;
+  const selected: BatchHeader[] = [];
+  while (at < end) {
+    const header = readBatchHeader(chunk, at, end);
+    if (header.kind === 'torn') {
+      if (from === undefined) return { kind: 'more', needed: at + header.bytesNeeded };
+      break;
+    }
+    if (header.kind === 'error') {
+      verifyBatches(chunk, selected, search);
+      throw corruptionError(segment, start.position + at, header.reason);
+    }
+    const isRequested = header.lastOffset >= request.from;
+    // An offset that does not continue the log is corruption, even if it lies beyond `upTo`.
+    const isNext = from !== undefined || header.baseOffset === nextOffset;
+    if (isRequested && isNext && header.lastOffset >= request.upTo) break;
+    if (from !== undefined && at + header.byteLength - from > request.maxBytes) break;
+    // Checksums are verified later, and only for the batches that are returned.
+    const reason = checkBatch(chunk, header, {
+      nextOffset: rules.checksPlace ? nextOffset : undefined,
+      epoch,
+      checkCrc: false,
+    });
+    if (reason !== undefined) {
+      verifyBatches(chunk, selected, search);
+      throw corruptionError(segment, start.position + at, reason);
+    }
+    if (isRequested) {
+      from ??= at;
+      selected.push(header);
+    }
+    at += header.byteLength;
+    nextOffset = offset(header.lastOffset + 1);
+    epoch = header.leaderEpoch;
+  }
+  if (from === undefined) return { kind: 'none' };
+  const { segmentBase, position } = start;
+  search.onEnd({ offset: nextOffset, segmentBase, position: position + at });
+  verifyBatches(chunk, selected, search);
+  const read = { buffers: [chunk.subarray(from, at)], bytes: at - from, endOffset: nextOffset };
+  return { kind: 'batches', read };
+}
+
+/** Verifies checksums and epochs. Runs before a later error is thrown, so the first one wins. */
+function verifyBatches(chunk: Buffer, selected: readonly BatchHeader[], search: BatchSearch): void {
+  const { segment, start, rules, epochs } = search;
+  for (const header of rules.checksReads ? selected : []) {
+    const reason = crcMatches(chunk, header) ? checkEpoch(header, epochs) : 'checksum mismatch';
+    if (reason !== undefined) throw corruptionError(segment, start.position + header.at, reason);
+  }
+}
+
+/** A buffer whose first `count` bytes were read from a segment. */
+interface ReadChunk {
+  readonly chunk: PooledBuffer;
+  readonly count: number;
+}
+
+interface Prefetch {
+  readonly bytes: number;
+  /** Resolves to undefined on failure. The reader then repeats the read and gets the error. */
+  readonly read: Promise<ReadChunk | undefined>;
+}
+
+/** Each sequential reader of a log needs one. */
+const maxPrefetchesPerLog = 4;
+
+/**
+ * Holds the chunks prefetched for one log's sequential readers, within the pool's shared read-ahead
+ * budget. Chunks are verified when they are consumed.
+ */
+class ReadAhead {
+  readonly #buffers: ReadBufferPool;
+  /** Keyed by start position, oldest first. */
+  readonly #chunks = new Map<string, Prefetch>();
+
+  constructor(buffers: ReadBufferPool) {
+    this.#buffers = buffers;
+  }
+
+  /** Starts prefetching, unless the chunk is already there or the budget is used up. */
+  begin(start: LogPosition, bytes: number, read: () => Promise<ReadChunk>): void {
+    const key = positionKey(start);
+    if (this.#chunks.has(key) || !this.#buffers.reserveReadAhead(bytes)) return;
+    this.#chunks.set(key, { bytes, read: read().catch(() => undefined) });
+    const [oldest] = this.#chunks.keys();
+    if (this.#chunks.size > maxPrefetchesPerLog && oldest !== undefined) this.#drop(oldest);
+  }
+
+  /** Transfers the chunk that begins at `start` to the caller, if there is one. */
+  take(start: LogPosition): Promise<ReadChunk | undefined> | undefined {
+    const prefetch = this.#chunks.get(positionKey(start));
+    if (prefetch === undefined) return undefined;
+    this.#chunks.delete(positionKey(start));
+    this.#buffers.releaseReadAhead(prefetch.bytes);
+    return prefetch.read;
+  }
+
+  clear(): void {
+    for (const key of this.#chunks.keys()) this.#drop(key);
+  }
+
+  #drop(key: string): void {
+    const prefetch = this.#chunks.get(key);
+    this.#chunks.delete(key);
+    void prefetch?.read.then((found) => {
+      found?.chunk.release();
+      this.#buffers.releaseReadAhead(prefetch.bytes);
+    });
+  }
+}
+
+function positionKey({ segmentBase, position }: LogPosition): string {
+  return `${segmentBase}/${position}`;
+}

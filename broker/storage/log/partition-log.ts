@@ -1,0 +1,1045 @@
+/**
+ * The log of one partition replica.
+ *
+ * `append` accepts batches synchronously. They are written and flushed in the background, and the
+ * listener is notified once they are stored. Only stored batches count for acks and for the high
+ * watermark.
+ *
+ * An idle log is unloaded: it has no open file, index or timer. The first append or read loads it,
+ * and the `Checkpointer` unloads it again. Checkpoints, truncations and deletions are *operations*,
+ * which run one at a time in call order.
+ *
+ * Invariants:
+ * - logStartOffset <= highWatermark <= logEndOffset, and recoveryPoint <= logEndOffset.
+ * - The active flag is durable before anything above the recovery point counts as stored, so crash
+ *   recovery can skip the logs that do not have it.
+ */
+
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import {
+  beginEpoch,
+  type EpochHistory,
+  latestEpoch,
+  trimEpochs,
+  truncateEpochs,
+} from '../core/epoch-history.ts';
+import { retentionStart } from '../core/log-policies.ts';
+import { noProducers } from '../core/packed-producers.ts';
+import { type ProducerBatch, ProducerState, type SequenceVerdict } from '../core/producer-state.ts';
+import type { LogConfig } from '../log-config.ts';
+import { type LogContext, logFolderPath } from '../log-context.ts';
+import type { LogKey } from '../log-key.ts';
+import type { LogDamage, LogMetadata, LogPosition } from '../log-metadata.ts';
+import { LogChanges } from '../log-store.ts';
+import { type LogBatch, type SealedSegment, sumBytes } from '../segment/segment.ts';
+import { type LogBounds, trimFiles } from '../segment/segment-files.ts';
+import {
+  countBytesBetween,
+  describeForRetention,
+  findPosition,
+  searchByTimestamp,
+  type TimestampMatch,
+} from '../segment/segment-lookup.ts';
+import type { SegmentSet } from '../segment/segment-set.ts';
+import { ignoreDamagedLog, LogFiles } from './log-files.ts';
+import { emptyRead, type LogRead, type ReadRequest, readFromMemory } from './log-reader.ts';
+import { LogWriter } from './log-writer.ts';
+import { producerSettings, replayProducers } from './producer-replay.ts';
+import { LogTail } from './tail-cache.ts';
+import type { WriteBacklog } from './write-backlog.ts';
+
+type AppendRejection = 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED';
+
+/** An append is all or nothing. */
+export type AppendResult =
+  | { readonly kind: 'accepted'; readonly logEndOffset: Offset }
+  | { readonly kind: 'rejected'; readonly code: AppendRejection };
+
+/** A write failed, and the accepted batches at or above `logEndOffset` were discarded. */
+export interface LogFailure {
+  readonly code: Extract<ErrorCode, 'DISK_FULL' | 'STORAGE_ERROR' | 'DAMAGED_LOG'>;
+  readonly logEndOffset: Offset;
+  readonly cause: unknown;
+}
+
+/** Receives a log's events synchronously. */
+export interface LogListener {
+  /** The stored end advanced, or moved back because of a truncation. */
+  onStored(storedEnd: Offset): void;
+  /** The replica must stop leading in its current epoch (rule 6.3). */
+  onFailure(failure: LogFailure): void;
+}
+
+/**
+ * - `minUnflushedBytes`: flush only if this many bytes lie above the recovery point. Does not wait
+ *   for writes blocked by a full disk, because a deletion queued behind it may free the space.
+ * - `'unload'`: flush everything, then unload the log unless more has been appended.
+ */
+export type CheckpointMode = { readonly minUnflushedBytes: number } | 'unload';
+
+interface QueuedDeletion {
+  to: Offset;
+  readonly done: Promise<Offset>;
+}
+
+export class PartitionLog {
+  readonly key: LogKey;
+  readonly folder: string;
+  readonly #context: LogContext;
+  readonly #files: LogFiles;
+  readonly #writer: LogWriter;
+  readonly #tail: LogTail;
+  readonly #scheduleCheckpoint: (log: PartitionLog) => void;
+  #listener: LogListener | undefined;
+  #config: LogConfig;
+  /** The topic has changed to flush=os, and the saved metadata does not say so yet. */
+  #isSwitchingToOsFlush = false;
+
+  /** The live metadata, which `saveMetadata` persists. */
+  readonly #metadata: { -readonly [Field in keyof LogMetadata]: LogMetadata[Field] };
+  #logEndOffset: Offset;
+  /** The stored end when the epoch was verified. Reset by a truncation. */
+  #verifiedEnd = offset(0);
+  /** Records below this offset were already in the log when the node started. */
+  #recoveredEnd: Offset;
+  /** Cached from the epoch history, because every appended batch is compared with it. */
+  #latestEpoch: LeaderEpoch | undefined;
+  /** Undefined while the log is unloaded, or while the state has to be replayed. */
+  #producers: ProducerState | undefined;
+  #isReplayingProducers = false;
+
+  /** Resolves once the active flag is durable. Undefined while the flag is not set. */
+  #activeFlag: Promise<void> | undefined;
+  #hasChanged = false;
+  #operations: Promise<unknown> = Promise.resolve();
+  /** The last queued operation, if it is a deletion that has not started. */
+  #queuedDeletion: QueuedDeletion | undefined;
+  #generation = 0;
+  #isTruncating = false;
+  /** A write failed, and memory does not match the files yet. Outlasts a failed truncation. */
+  #needsRepair = false;
+  #isClosed = false;
+  #isAbandoned = false;
+
+  /** Use `LogDirectory.create` or `LogDirectory.get` to obtain a log. */
+  constructor(
+    context: LogContext,
+    key: LogKey,
+    metadata: LogMetadata,
+    config: LogConfig,
+    scheduleCheckpoint: (log: PartitionLog) => void,
+  ) {
+    this.key = key;
+    this.folder = logFolderPath(context, key);
+    this.#context = context;
+    this.#config = config;
+    this.#scheduleCheckpoint = scheduleCheckpoint;
+
+    const end = metadata.recoveryPoint.offset;
+    this.#logEndOffset = end;
+    this.#recoveredEnd = end;
+    // The saved high watermark and epochs may refer to batches that were lost in a crash before the
+    // active flag was set.
+    const highWatermark = lower(metadata.highWatermark, end);
+    this.#metadata = { ...metadata, highWatermark, isTruncating: false, reliedOnPageCache: false };
+    this.#setEpochs(metadata.epochs.filter((entry) => entry.startOffset <= end));
+
+    this.#files = new LogFiles(context, this);
+    this.#tail = new LogTail(context.tails);
+    this.#writer = new LogWriter(context, this, this.#tail, {
+      markActive: () => this.#markActive(),
+      onStored: () => this.#notifyStored(),
+      onFailure: (error, writtenEnd) => this.#fail(error, writtenEnd),
+    });
+  }
+
+  // Offsets, epochs and settings
+
+  get logStartOffset(): Offset {
+    return this.#metadata.logStartOffset;
+  }
+
+  /** The exclusive end of the accepted batches. */
+  get logEndOffset(): Offset {
+    return this.#logEndOffset;
+  }
+
+  /** The exclusive end of the batches that are durable under the topic's flush policy. */
+  get storedEnd(): Offset {
+    return this.#writer.storedEnd;
+  }
+
+  get highWatermark(): Offset {
+    return this.#metadata.highWatermark;
+  }
+
+  /** Everything below it is flushed to the segment files. */
+  get recoveryPoint(): LogPosition {
+    return this.#metadata.recoveryPoint;
+  }
+
+  get epochs(): EpochHistory {
+    return this.#metadata.epochs;
+  }
+
+  /** The last epoch in the history, even if it has no records. Undefined for a new log. */
+  get latestEpoch(): LeaderEpoch | undefined {
+    return this.#latestEpoch;
+  }
+
+  get verifiedEpoch(): LeaderEpoch | undefined {
+    const { verifiedEpoch } = this.#metadata;
+    return verifiedEpoch < 0 ? undefined : leaderEpoch(verifiedEpoch);
+  }
+
+  /** Set while the log is known to have lost stored records, which makes the replica suspect. */
+  get damage(): LogDamage | undefined {
+    return this.#metadata.damage;
+  }
+
+  /** The total size of the segments. */
+  get bytes(): number {
+    return this.#files.loaded?.bytes ?? this.#metadata.bytes;
+  }
+
+  /** The largest timestamp in the oldest segment, or -1 if that is not known without reading it. */
+  get oldestTimestamp(): number {
+    return this.#files.loaded?.oldestTimestamp ?? this.#metadata.oldestTimestamp;
+  }
+
+  get config(): LogConfig {
+    return this.#config;
+  }
+
+  /**
+   * Applies new topic settings. A change to flush=os takes effect only once it is saved. After a
+   * power loss the topic may be back at flush=ack, and only the saved metadata shows that stored
+   * records may be missing.
+   */
+  configure(config: LogConfig): void {
+    const isSwitching = this.isActive && this.#config.flush === 'ack' && config.flush === 'os';
+    const interim: LogConfig = isSwitching ? { ...config, flush: 'ack' } : config;
+    this.#isSwitchingToOsFlush = isSwitching;
+    this.#config = interim;
+    if (!isSwitching) return;
+    const finishSwitch = (): void => {
+      if (this.#config !== interim) return;
+      this.#isSwitchingToOsFlush = false;
+      this.#config = config;
+    };
+    // `saveMetadata` itself reports a failure as fatal.
+    this.saveMetadata().then(finishSwitch, () => undefined);
+  }
+
+  setListener(listener: LogListener | undefined): void {
+    this.#listener = listener;
+  }
+
+  /** Persisted with the next checkpoint, so the value may be lower after a crash. */
+  setHighWatermark(to: Offset): void {
+    if (to === this.#metadata.highWatermark) return;
+    this.#metadata.highWatermark = to;
+    this.markChanged();
+  }
+
+  /** Durably starts an epoch at the log end. A leader awaits this before appending (rule B1.9). */
+  async beginEpoch(epoch: LeaderEpoch): Promise<void> {
+    this.#setEpochs(beginEpoch(this.epochs, epoch, this.#logEndOffset));
+    await this.saveMetadata();
+  }
+
+  /** Durably raises the verified epoch, or clears it if `epoch` is undefined. */
+  async setVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
+    if (epoch !== undefined && epoch <= this.#metadata.verifiedEpoch) return;
+    this.#metadata.verifiedEpoch = epoch ?? -1;
+    this.#verifiedEnd = epoch === undefined ? offset(0) : this.storedEnd;
+    await this.saveMetadata();
+  }
+
+  /** Durably records that the log is corrupt from offset `at` on. */
+  async markDamage(at: Offset): Promise<void> {
+    this.#metadata.damage = { at, logEndBefore: this.#logEndOffset };
+    await this.saveMetadata();
+  }
+
+  /** Called once replication has restored the lost records. */
+  async clearDamage(): Promise<void> {
+    this.#metadata.damage = undefined;
+    await this.saveMetadata();
+  }
+
+  #setEpochs(epochs: EpochHistory): void {
+    this.#metadata.epochs = epochs;
+    this.#latestEpoch = latestEpoch(epochs);
+  }
+
+  // Appending
+
+  /** Bytes held in memory until they are both written and stored. */
+  get unstoredBytes(): number {
+    return this.#writer.unstoredBytes;
+  }
+
+  /** The unstored bytes of all logs on this node. Appends are rejected at its limit. */
+  get nodeBacklog(): Pick<WriteBacklog, 'isHalfUsed' | 'whenHalfFree'> {
+    return this.#context.unstored;
+  }
+
+  /**
+   * Checks an idempotent producer's batch for duplicates and gaps. The leader calls this before any
+   * other check. Returns undefined while producer state is being rebuilt.
+   */
+  checkSequence(batch: ProducerBatch): SequenceVerdict | undefined {
+    return this.#loadProducers()?.check(batch);
+  }
+
+  /** Returns the code with which an append of this size would be rejected now, if any. */
+  checkAppend(bytes: number): AppendRejection | undefined {
+    if (this.#context.fatalError() !== undefined) return 'STORAGE_ERROR';
+    if (this.#isClosed) return 'CLOSED';
+    if (this.#loadProducers() === undefined || !this.hasCapacityFor(bytes)) return 'OVERLOADED';
+    const { space, rules } = this.#context;
+    if (space.hasSpace(bytes) || !rules.keepsReserve) return undefined;
+    space.onAppendRejected(bytes);
+    return 'DISK_FULL';
+  }
+
+  /** Whether `bytes` fit the backlog limits. A log with no backlog may exceed the per-log limit. */
+  hasCapacityFor(bytes: number): boolean {
+    const { limits, unstored } = this.#context;
+    const { unstoredBytes } = this;
+    const isWithinLimit = unstoredBytes + bytes <= limits.maxUnstoredBytesPerLog;
+    return (isWithinLimit || unstoredBytes === 0) && unstored.hasCapacity(bytes);
+  }
+
+  /** Appends one batch per buffer. The caller has validated them and stamped offset and epoch. */
+  append(batches: readonly Buffer[]): AppendResult {
+    let totalBytes = 0;
+    for (const batch of batches) totalBytes += batch.length;
+    const code = this.checkAppend(totalBytes);
+    if (code !== undefined) return { kind: 'rejected', code };
+    this.#context.space.use(totalBytes);
+
+    const producers = this.#producers;
+    invariant(producers !== undefined, 'producer state must be loaded before an append');
+    const nowMs = this.#context.clock.wall();
+    for (const bytes of batches) {
+      const header = readBatchHeader(bytes, 0);
+      invariant(
+        header.kind === 'batch' && header.byteLength === bytes.length,
+        'an appended buffer must hold exactly one batch',
+      );
+      const { baseOffset, lastOffset, maxTimestamp } = header;
+      if (baseOffset !== this.#logEndOffset) {
+        invariant(
+          false,
+          `batch offset ${baseOffset} must equal log end offset ${this.#logEndOffset}`,
+        );
+      }
+      const epoch = leaderEpoch(header.leaderEpoch);
+      if (epoch !== this.#latestEpoch) this.#setEpochs(beginEpoch(this.epochs, epoch, baseOffset));
+      producers.apply(header, nowMs);
+      const batch: LogBatch = { bytes, baseOffset, endOffset: lastOffset + 1, maxTimestamp };
+      this.#tail.push(batch);
+      this.#writer.enqueue(batch);
+      this.#logEndOffset = offset(batch.endOffset);
+    }
+    this.markChanged();
+    return { kind: 'accepted', logEndOffset: this.#logEndOffset };
+  }
+
+  #notifyStored(): void {
+    this.markChanged();
+    this.#listener?.onStored(this.storedEnd);
+  }
+
+  /** Returns undefined during a truncation, or while the state is replayed from the segments. */
+  #loadProducers(): ProducerState | undefined {
+    if (this.#isTruncating) return undefined;
+    if (this.#producers !== undefined || this.#isReplayingProducers) return this.#producers;
+    const snapshot = this.#context.store.producersAt(this.key, this.#logEndOffset);
+    if (snapshot?.endOffset === this.#logEndOffset || this.bytes === 0) {
+      this.#producers = new ProducerState(producerSettings(this.#context, this.#config), snapshot);
+    } else {
+      this.#startProducerReplay();
+    }
+    return this.#producers;
+  }
+
+  #startProducerReplay(): void {
+    this.#isReplayingProducers = true;
+    this.runOperation(async () => {
+      // A truncation queued earlier may have rebuilt the state, and appends may have followed it.
+      this.#producers ??= await this.#replayProducers(await this.segments(), this.#logEndOffset);
+    })
+      .catch((error: unknown) => {
+        if (!this.#isAbandoned) this.#fail(error, this.#logEndOffset);
+      })
+      .finally(() => {
+        this.#isReplayingProducers = false;
+      });
+  }
+
+  #replayProducers(segments: SegmentSet, end: number): Promise<ProducerState> {
+    return replayProducers(this.#context, { key: this.key, segments, config: this.#config, end });
+  }
+
+  // Reading
+
+  /** Reads whole batches, starting with the one that contains `from`. Synchronous if cached. */
+  read(request: ReadRequest): LogRead | Promise<LogRead> {
+    const { from, maxBytes, upTo } = request;
+    if (from < this.logStartOffset || from > this.#logEndOffset) throw outOfRange(from, this);
+    if (from >= upTo || from === this.#logEndOffset) return emptyRead(from);
+    if (!this.#tail.contains(from)) return this.#readFromDisk(request);
+    return readFromMemory(this.#tail.read(from, maxBytes, upTo), from);
+  }
+
+  /** Whether a read at this offset is served from the tail cache. */
+  isInMemory(from: Offset): boolean {
+    return this.#tail.contains(from);
+  }
+
+  /** Finds the first batch that has a record at or after `timestamp`. */
+  async findTimestamp(timestamp: number): Promise<TimestampMatch | undefined> {
+    // Search unwritten batches in memory. Waiting for their write could hang on a full disk.
+    const unwritten = this.#tail.firstSince(timestamp, this.#writer.writtenEnd);
+    const segments = await this.#loadForRead().catch((error: unknown) => {
+      throw this.#toReadError(error);
+    });
+    for (;;) {
+      const from = this.logStartOffset;
+      try {
+        const search = () => searchByTimestamp(this.#context.handles, segments, timestamp, from);
+        return (await segments.retryIfSwapped(search)) ?? unwritten;
+      } catch (error) {
+        // If a concurrent deletion may have removed the file, search the remaining segments.
+        if (this.logStartOffset <= from) throw this.#toReadError(error);
+      }
+    }
+  }
+
+  /** The size of the written batches that overlap the offset range [from, to). */
+  async bytesBetween(from: Offset, to: Offset): Promise<number> {
+    if (from >= to) return 0;
+    const { handles, byteCounts } = this.#context;
+    return byteCounts.run(async () =>
+      countBytesBetween(handles, await this.#loadForRead(), from, to),
+    );
+  }
+
+  async #readFromDisk(request: ReadRequest): Promise<LogRead> {
+    const { from } = request;
+    try {
+      const reader = this.#files.readerFor(await this.#loadForRead());
+      // Unwritten batches exist only in the tail cache.
+      return await reader.read({ ...request, upTo: lower(request.upTo, this.#writer.writtenEnd) });
+    } catch (error) {
+      // A concurrent deletion may have removed the file.
+      throw from < this.logStartOffset ? outOfRange(from, this) : this.#toReadError(error);
+    }
+  }
+
+  /** Loads the segments and schedules the checkpoint that will unload them again. */
+  #loadForRead(): Promise<SegmentSet> {
+    this.#scheduleCheckpoint(this);
+    return this.segments();
+  }
+
+  /**
+   * A permission error is fatal, as it is for writes. Otherwise this node would remain the leader
+   * and fail every read, while other replicas could serve the records.
+   */
+  #toReadError(error: unknown): unknown {
+    if (!(error instanceof FileSystemError && error.isDenied)) return error;
+    const fatal = new HighwaterError('STORAGE_ERROR', error.message, { cause: error });
+    this.#context.onFatal(fatal);
+    return fatal;
+  }
+
+  // Truncation
+
+  /** True during a truncation or the repair of a failed write. Appends are rejected meanwhile. */
+  get isTruncating(): boolean {
+    return this.#isTruncating;
+  }
+
+  /** Increases with every truncation, after which the same offsets may hold different records. */
+  get generation(): number {
+    return this.#generation;
+  }
+
+  /**
+   * Durably truncates the log, its epochs and its producer state to the batch boundary at or below
+   * `to`, and returns the new log end offset (rule B2.6). Truncating below the high watermark
+   * requires `keepCopy`, which first copies the removed bytes to the `kept` directory.
+   */
+  truncateTo(to: Offset, { keepCopy }: { readonly keepCopy: boolean }): Promise<Offset> {
+    return this.#runTruncation(async () => {
+      const { highWatermark } = this;
+      if (to < highWatermark && !keepCopy) {
+        const message = `cannot truncate the log to offset ${to}, below its high watermark ${highWatermark}`;
+        throw new HighwaterError('POSSIBLE_LOSS', message, { facts: { to, highWatermark } });
+      }
+      // Do not wait for batches that are about to be discarded. On a full disk they would block the
+      // operations that free space.
+      await this.#writer.waitForWritten(
+        keepCopy ? this.#logEndOffset : lower(to, this.#logEndOffset),
+      );
+      return this.#writer.exclusive(() => this.#truncate(to, keepCopy));
+    });
+  }
+
+  /** Discards all records and restarts the log, empty, at `start` (rule B2.11). */
+  resetTo(start: Offset): Promise<void> {
+    return this.#runTruncation(() => this.#writer.exclusive(() => this.#reset(start)));
+  }
+
+  #runTruncation<Result>(truncate: () => Promise<Result>): Promise<Result> {
+    return this.runOperation(async () => {
+      this.#isTruncating = true;
+      try {
+        return await truncate();
+      } finally {
+        this.#isTruncating = this.#needsRepair;
+      }
+    });
+  }
+
+  async #truncate(to: Offset, keepCopy: boolean): Promise<Offset> {
+    const { handles, indexes, store, rules } = this.#context;
+    const target = offset(Math.max(this.logStartOffset, lower(to, this.#logEndOffset)));
+    const segments = await this.#files.loadForTruncation(target);
+    await this.#writer.flushFiles();
+    const isDamaged = this.damage !== undefined;
+    const end = await findPosition(handles, segments, target, isDamaged);
+    if (keepCopy) await this.#files.keepCopy(segments, end);
+    else if (end.offset < this.#recoveredEnd && !isDamaged)
+      await this.#context.tailQuarantine?.keep(this.key, this.folder, end);
+    await this.#prepareTruncation();
+
+    if (rules.cutsEpochs) this.#setEpochs(truncateEpochs(this.epochs, end.offset));
+    this.#metadata.logStartOffset = lower(this.logStartOffset, end.offset);
+    const changes = new LogChanges();
+    if (rules.cutsSnapshots) changes.truncateProducers(this.key, end.offset);
+    store.truncateCleanerCheckpoint(changes, this.key, end.offset);
+    // Segments below the log start offset are still in `segments`. The next load removes them.
+    await this.#commitTruncation({ removeTo: offset(0), end }, changes);
+
+    segments.truncateTo(end);
+    this.#files.replace(segments);
+    await indexes.remove(this.key, end.segmentBase);
+    // Memory must follow the files even if the replay fails. The next use of the producer state
+    // retries it and reports the error.
+    if (rules.cutsProducers)
+      this.#producers = await this.#replayProducers(segments, end.offset).catch(() => undefined);
+    this.#resumeAt(end.offset);
+    return end.offset;
+  }
+
+  async #reset(start: Offset): Promise<void> {
+    const segments = await this.#files.loadForTruncation('all');
+    await this.#writer.flushFiles();
+    await this.#prepareTruncation();
+
+    this.#setEpochs([]);
+    this.#metadata.logStartOffset = start;
+    this.#metadata.highWatermark = start;
+    const end = { offset: start, segmentBase: start, position: 0 };
+    // Forget all producers: their batches may never have been part of the new log's history.
+    const empty = { endOffset: start, largestTimestamp: -1, producers: noProducers };
+    const changes = new LogChanges()
+      .truncateProducers(this.key, start)
+      .producers(this.key, empty, start);
+    this.#context.store.truncateCleanerCheckpoint(changes, this.key, 0);
+    await this.#commitTruncation({ removeTo: start, end }, changes);
+
+    segments.restart(end);
+    this.#files.replace(segments);
+    await this.#context.indexes.remove(this.key);
+    this.#producers = undefined;
+    this.#tail.clear();
+    this.#resumeAt(start);
+  }
+
+  /** Call before changing the metadata, or a half-updated version of it would be saved. */
+  async #prepareTruncation(): Promise<void> {
+    const { fs } = this.#context;
+    // A crashed process may have deleted files of an idle log without syncing the folder. Recovery
+    // skips idle logs, so a power loss could still bring those files back.
+    if ((await fs.stat(this.folder)) !== undefined) await fs.syncDirectory(this.folder);
+    await this.#markActive();
+  }
+
+  /**
+   * Commits the intent, truncates the files, then clears the intent. Recovery finishes an
+   * interrupted truncation, which is safe to repeat as nothing is appended meanwhile (rule B2.8).
+   */
+  async #commitTruncation(bounds: LogBounds, changes: LogChanges): Promise<void> {
+    const { fs, handles, journal, rules } = this.#context;
+    const metadata = this.#metadata;
+    this.#verifiedEnd = offset(0);
+    this.#recoveredEnd = lower(this.#recoveredEnd, bounds.end.offset);
+    metadata.recoveryPoint = bounds.end;
+    metadata.oldestTimestamp = -1; // It may have come from a truncated batch.
+    metadata.highWatermark = lower(metadata.highWatermark, bounds.end.offset);
+    metadata.journalFence = journal.nextSequence;
+    metadata.isTruncating = rules.decidesCutFirst;
+    if (metadata.isTruncating) await this.saveMetadata(changes);
+    await trimFiles({ fs, handles, folder: this.folder }, bounds).catch((error: unknown) => {
+      // Fatal even on a full disk: the next startup would truncate anything stored from now on.
+      this.#context.onFatal(error);
+      throw error;
+    });
+    metadata.isTruncating = false;
+    await this.saveMetadata(rules.decidesCutFirst ? new LogChanges() : changes);
+  }
+
+  /** Resets the in-memory state to match files that end, fully flushed, at `end`. */
+  #resumeAt(end: Offset): void {
+    this.#files.invalidateReader();
+    this.#generation++;
+    this.#needsRepair = false;
+    this.#logEndOffset = end;
+    this.#tail.truncateTo(end);
+    this.#writer.reset(end);
+    this.#tail.markWritten(end);
+    this.#notifyStored();
+  }
+
+  // Write failures
+
+  /**
+   * Discards the batches above `end` and rejects appends until the log is repaired. A full disk may
+   * be temporary. Any other I/O error is fatal to the node (rules B5.2, B5.3).
+   */
+  #fail(error: unknown, end: Offset): void {
+    const code = failureCode(error);
+    if (code === 'DISK_FULL') this.#context.space.onNoSpaceError();
+    if (code === 'STORAGE_ERROR') this.#context.onFatal(error);
+
+    this.#logEndOffset = end;
+    // A follower's high watermark can cover batches that were accepted but never written.
+    this.#metadata.highWatermark = lower(this.highWatermark, end);
+    this.#setEpochs(truncateEpochs(this.epochs, offset(end + 1)));
+    this.#producers = undefined;
+    // The cache never evicts unwritten batches, so these would leak.
+    this.#tail.truncateTo(end);
+    this.#isTruncating = true;
+    this.#needsRepair = true;
+    const generation = this.#generation;
+    const repair = this.runOperation(() => this.#repair(code, end, generation));
+    repair.catch((repairError: unknown) => this.#context.onFatal(repairError));
+    this.#listener?.onFailure({ code, logEndOffset: end, cause: error });
+  }
+
+  async #repair(code: LogFailure['code'], end: Offset, generation: number): Promise<void> {
+    // A truncation queued earlier has already resynchronized memory, possibly below `end`.
+    if (this.#generation !== generation || this.#isClosed) return;
+    // The files do not match the metadata. A truncation fixes that, or recovery at the next startup.
+    if (code === 'DAMAGED_LOG') return this.#markActive();
+    // Nothing is flushed after a fatal error, so resuming would count unflushed bytes as stored.
+    if (code === 'STORAGE_ERROR') return;
+    await this.#writer.exclusive(async () => {
+      const segments = await this.segments();
+      await this.#writer.flushFiles();
+      // A journal block whose write failed may still be intact, and redoing it would overwrite newer
+      // batches. Everything is now flushed in place, so fence off all existing blocks.
+      this.#metadata.recoveryPoint = segments.end;
+      this.#metadata.journalFence = this.#context.journal.nextSequence;
+      await this.saveMetadata();
+      this.#producers = await this.#replayProducers(segments, end);
+      this.#resumeAt(end);
+      this.#isTruncating = false;
+    });
+  }
+
+  // Record deletion and retention
+
+  /**
+   * Durably raises the log start offset to `to`, which must not exceed the high watermark, and
+   * returns the resulting log start offset.
+   *
+   * Consecutive queued deletions are coalesced. Each costs several flushes, so they would otherwise
+   * pile up ahead of truncations and checkpoints, and keep running through a pause (rule B3.4).
+   */
+  async deleteRecords(to: Offset): Promise<Offset> {
+    // This request may be rejected, and must not fail others with it.
+    if (to > this.highWatermark) return this.runOperation(() => this.#deleteBelow(to));
+    const wasAlreadyDeleted = to <= this.logStartOffset;
+    this.#queuedDeletion ??= this.#queueDeletion(to);
+    const deletion = this.#queuedDeletion;
+    if (to > deletion.to) deletion.to = to;
+    try {
+      return await deletion.done;
+    } catch (error) {
+      // On a full disk the written records are still deleted, which may satisfy this request.
+      const isFull = error instanceof HighwaterError && error.code === 'DISK_FULL';
+      if (wasAlreadyDeleted || (isFull && to <= this.logStartOffset)) return this.logStartOffset;
+      throw error;
+    }
+  }
+
+  /** Deletes expired segments below the high watermark and returns the log start offset. */
+  applyRetention(): Promise<Offset> {
+    return this.runOperation(async () => {
+      const { fs, rules } = this.#context;
+      const nowMs = this.#context.expiryTime();
+      const config = this.#config;
+      const segments = await this.#loadForRead();
+      const start = retentionStart(config, {
+        segments: await describeForRetention(fs, segments, config.retentionMs, nowMs),
+        highWatermark: rules.deletesBelowWatermark ? this.highWatermark : this.#logEndOffset,
+        logStartOffset: this.logStartOffset,
+        nowMs,
+      });
+      if (start <= this.logStartOffset && this.#updateSizeAndAge(segments)) this.markChanged();
+      // Even if nothing has expired, an earlier attempt may have left files below the start.
+      return this.#deleteBelow(offset(start));
+    });
+  }
+
+  #queueDeletion(to: Offset): QueuedDeletion {
+    const deletion: QueuedDeletion = {
+      to,
+      done: this.runOperation(() => {
+        if (this.#queuedDeletion === deletion) this.#queuedDeletion = undefined;
+        return this.#deleteBelow(deletion.to);
+      }),
+    };
+    return deletion;
+  }
+
+  async #deleteBelow(to: Offset): Promise<Offset> {
+    const { highWatermark } = this;
+    if (to > highWatermark && this.#context.rules.deletesBelowWatermark) {
+      const message = `cannot delete records up to offset ${to}, above the high watermark ${highWatermark}`;
+      throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { to, highWatermark } });
+    }
+    if (to <= this.logStartOffset) {
+      const { loaded } = this.#files;
+      if (loaded !== undefined && !this.#isAbandoned) await this.#removeDropped(loaded);
+      return this.logStartOffset;
+    }
+    await this.#advanceRecoveryPoint(to);
+    const written = this.#writer.writtenEnd;
+    if (to > written) {
+      // Delete at least the written records, which may free enough space for the rest.
+      await this.#deleteBelow(written);
+      const message = `records were deleted only up to offset ${written}, not ${to}: the rest are waiting for disk space; retry later`;
+      throw new HighwaterError('DISK_FULL', message, { facts: { to, written } });
+    }
+    await this.#advanceLogStart(to);
+    return this.logStartOffset;
+  }
+
+  /** Recovery must never start in a deleted segment, so checkpoint up to `to` if it is written. */
+  async #advanceRecoveryPoint(to: Offset): Promise<void> {
+    if (this.recoveryPoint.offset <= to) await this.#checkpoint({ minUnflushedBytes: 0 });
+    // Writes that were blocked by a full disk may have completed during that flush.
+    if (this.recoveryPoint.offset < to && to <= this.#writer.writtenEnd)
+      await this.#checkpoint({ minUnflushedBytes: 0 });
+    // After a fatal error, the checkpoints above did nothing.
+    if (this.#context.fatalError() !== undefined)
+      throw new HighwaterError(
+        'STORAGE_ERROR',
+        'cannot delete records after a fatal storage error',
+      );
+  }
+
+  async #advanceLogStart(to: Offset): Promise<void> {
+    const metadata = this.#metadata;
+    const segments = await this.segments();
+    // Only sealed segments can be deleted.
+    if (to === segments.active.endOffset) await this.#writer.roll(segments);
+    // A segment that ends at the recovery point may be deleted, so point at the next one instead.
+    const point = metadata.recoveryPoint.offset;
+    if (segments.floor(point)?.baseOffset === point) {
+      metadata.recoveryPoint = { offset: point, segmentBase: point, position: 0 };
+    }
+    // Keep the current active segment even if it is sealed in the meantime: recovery starts in it,
+    // and no snapshot covers its producers.
+    const removeTo = lower(to, segments.active.baseOffset);
+    const deleted = segments.sealed().filter(({ endOffset }) => endOffset <= removeTo);
+    const changes = await this.#snapshotProducersBelow(segments, deleted.at(-1)?.endOffset ?? 0);
+    const bytes = sumBytes(deleted);
+    this.#context.store.subtractCleanBytes(changes, this.key, bytes);
+    metadata.logStartOffset = to;
+    this.#setEpochs(trimEpochs(this.epochs, to));
+    // After a crash, retention would otherwise go by the timestamp of a deleted segment.
+    if (bytes > 0) metadata.oldestTimestamp = -1;
+    // Commit before deleting files. If a crash leaves some behind, the next load removes them.
+    await this.saveMetadata(changes);
+    segments.dropBelow(removeTo);
+    if (bytes > 0) metadata.bytes = segments.bytes;
+    await this.#removeDropped(segments).finally(() => this.markChanged());
+  }
+
+  /**
+   * Producers must stay known when their batches below `end` are deleted. That takes a snapshot
+   * between `end` and the high watermark, where ordinary truncation cannot invalidate it.
+   */
+  async #snapshotProducersBelow(segments: SegmentSet, end: number): Promise<LogChanges> {
+    const { store, rules } = this.#context;
+    const changes = new LogChanges();
+    if (!rules.keepsProducers) return changes;
+    if (store.latestSnapshotEnd(this.key, this.highWatermark) >= end) return changes;
+    const producers = await this.#replayProducers(segments, end);
+    return changes.producers(this.key, producers.snapshot(end), 0);
+  }
+
+  async #removeDropped(segments: SegmentSet): Promise<void> {
+    if (!(await this.#files.removeDropped(segments))) return;
+    // If the timestamp is unknown, the next retention run looks it up.
+    this.#metadata.oldestTimestamp = segments.oldestTimestamp ?? -1;
+  }
+
+  // Checkpoints
+
+  /** Whether the active flag is set, meaning that the files may extend past the recovery point. */
+  get isActive(): boolean {
+    return this.#activeFlag !== undefined;
+  }
+
+  /** Whether anything has changed since the last checkpoint. */
+  get hasChanged(): boolean {
+    return this.#hasChanged;
+  }
+
+  /** Whether the log is unchanged and fully stored, and so a candidate for unloading. */
+  get isQuiet(): boolean {
+    // Unloading would discard the index being built, and every read would rescan the segment.
+    if (this.#files.loaded?.isIndexing === true) return false;
+    return !this.#hasChanged && this.storedEnd === this.#logEndOffset;
+  }
+
+  /** The bytes above the recovery point, which recovery would have to scan. */
+  get unflushedBytes(): number {
+    return this.#files.loaded?.bytesAbove(this.recoveryPoint) ?? 0;
+  }
+
+  /** Includes the log in the next checkpoint round. */
+  markChanged(): void {
+    if (this.#hasChanged) return;
+    this.#hasChanged = true;
+    this.#scheduleCheckpoint(this);
+  }
+
+  /** Flushes all accepted batches to the segments, except those blocked by a full disk. */
+  flush(): Promise<void> {
+    return this.checkpoint({ minUnflushedBytes: 0 });
+  }
+
+  /** Flushes the segments, then saves the new recovery point and a producer snapshot atomically. */
+  checkpoint(mode: CheckpointMode, flushLimit?: Semaphore): Promise<void> {
+    return this.runOperation(() => this.#checkpoint(mode, flushLimit));
+  }
+
+  /** Flushes a quiet log without committing, so that its checkpoint can share a commit later. */
+  flushIfQuiet(): Promise<void> {
+    return this.runOperation(async () => {
+      if (!this.isActive || !this.isQuiet || this.#context.fatalError() !== undefined) return;
+      await this.#writer.waitForWritten(this.#logEndOffset, 'give-up');
+      await this.#writer.flushInPlace();
+    });
+  }
+
+  /** Starts writing the batches that so far are only in the journal, to free their memory. */
+  forceWrite(): void {
+    if (this.unstoredBytes > 0) this.#writer.forceWrite();
+  }
+
+  dropReadAhead(): void {
+    this.#files.dropReadAhead();
+  }
+
+  /** Durably commits the current metadata together with `changes`. A failure is fatal. */
+  async saveMetadata(changes = new LogChanges()): Promise<void> {
+    // The key may be reused, and this metadata must not be attributed to the new log.
+    if (this.#isAbandoned) return;
+    // A change to flush=ack does not flush what was stored under flush=os.
+    const usesPageCache =
+      this.#config.flush === 'os' || this.#isSwitchingToOsFlush || this.#writer.reliesOnPageCache;
+    this.#metadata.flushMode = usesPageCache ? 'os' : 'ack';
+    this.#metadata.verifiedEnd =
+      this.#verifiedEnd > this.recoveryPoint.offset ? this.#verifiedEnd : undefined;
+    try {
+      await this.#context.store.commit(changes.metadata(this.key, this.#metadata));
+    } catch (error) {
+      this.#context.onFatal(error);
+      throw error;
+    }
+  }
+
+  #markActive(): Promise<void> {
+    if (this.#isAbandoned) return Promise.resolve();
+    // Save the metadata too, so that stale epochs from a lost tail are not applied to new batches.
+    this.#activeFlag ??= this.saveMetadata(new LogChanges().markActive(this.key));
+    return this.#activeFlag;
+  }
+
+  async #checkpoint(mode: CheckpointMode, flushLimit?: Semaphore): Promise<void> {
+    const { store, rules } = this.#context;
+    if (this.#context.fatalError() !== undefined || this.#isAbandoned) return;
+    const hasChanged = this.#hasChanged;
+    this.#hasChanged = false;
+    if (!this.isActive && this.unstoredBytes === 0) {
+      if (hasChanged) await this.saveMetadata();
+      if (mode === 'unload') await this.#unloadIfInactive();
+      return;
+    }
+    const segments = await this.segments().catch((error: unknown) =>
+      this.#isAbandoned ? undefined : ignoreDamagedLog(error),
+    );
+    // The log was deleted meanwhile, or is damaged and awaits truncation or recovery.
+    if (segments === undefined) return;
+    if (mode !== 'unload' && segments.bytesAbove(this.recoveryPoint) < mode.minUnflushedBytes) {
+      if (hasChanged) await this.saveMetadata();
+      return;
+    }
+
+    const snapshot = this.#loadProducers()?.snapshot(this.#logEndOffset);
+    await this.#writer.waitForWritten(this.#logEndOffset, mode === 'unload' ? 'wait' : 'give-up');
+    // Pick the point before flushing, to keep it close to the snapshot. Recovery replays producers
+    // from the snapshot, and finds a batch below the point only by scanning its segment from the start.
+    const recoveryPoint = segments.end;
+    const flush = (): Promise<void> => this.#writer.flushInPlace();
+    if (rules.flushesBelowPoint) await (flushLimit?.run(flush) ?? flush());
+    this.#metadata.recoveryPoint = recoveryPoint;
+    this.#updateSizeAndAge(segments);
+
+    const changes = new LogChanges();
+    if (snapshot !== undefined && snapshot.endOffset <= recoveryPoint.offset) {
+      // Keep one snapshot at or below the high watermark, for truncation to replay from.
+      changes.producers(this.key, snapshot, store.latestSnapshotEnd(this.key, this.highWatermark));
+    }
+    if (mode !== 'unload') await this.saveMetadata(changes);
+    else await this.#writer.exclusive(() => this.#commitAndUnload(changes, snapshot?.endOffset));
+  }
+
+  async #commitAndUnload(changes: LogChanges, snapshotEnd: number | undefined): Promise<void> {
+    const isFlushed = this.#logEndOffset === this.recoveryPoint.offset && this.unstoredBytes === 0;
+    if (!isFlushed || snapshotEnd !== this.#logEndOffset) return this.saveMetadata(changes);
+    await this.saveMetadata(changes.markIdle(this.key));
+    this.#activeFlag = undefined;
+    // The journal is redone only for active logs, so the writer must set the flag again first.
+    if (this.#context.rules.journalsMarked) this.#writer.detach();
+    // An append may have arrived during the commit.
+    if (this.#logEndOffset === this.recoveryPoint.offset) this.#unload();
+  }
+
+  #unloadIfInactive(): Promise<void> {
+    return this.#writer.exclusive(() =>
+      // Unloading during a reader's load would let a second load run concurrently with it.
+      this.#files.whenNotLoading(() => {
+        if (!this.isActive && this.unstoredBytes === 0) this.#unload();
+      }),
+    );
+  }
+
+  /** Requires exclusive access to the writer. */
+  #unload(): void {
+    this.#writer.detach();
+    this.#files.unload();
+    this.#activeFlag = undefined;
+    this.#producers = undefined;
+  }
+
+  /** Records what retention needs to know about an unloaded log. Returns whether it changed. */
+  #updateSizeAndAge(segments: SegmentSet): boolean {
+    const metadata = this.#metadata;
+    const { bytes, oldestTimestamp } = metadata;
+    metadata.bytes = segments.bytes;
+    metadata.oldestTimestamp = segments.oldestTimestamp ?? oldestTimestamp;
+    return metadata.bytes !== bytes || metadata.oldestTimestamp !== oldestTimestamp;
+  }
+
+  // For the cleaner and the log directory
+
+  get activeSegmentBase(): Offset {
+    return this.#files.loaded?.active.baseOffset ?? this.recoveryPoint.segmentBase;
+  }
+
+  /** True once `close` or `abandon` has been called. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get isAbandoned(): boolean {
+    return this.#isAbandoned;
+  }
+
+  /** Returns the segments, loading them if necessary. */
+  segments(): Promise<SegmentSet> {
+    return this.#files.load();
+  }
+
+  /** Runs `operation` after all earlier operations. Appends and reads continue meanwhile. */
+  runOperation<Result>(operation: () => Promise<Result>): Promise<Result> {
+    this.#queuedDeletion = undefined;
+    const result = this.#operations.then(operation);
+    this.#operations = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Installs a compacted segment; see `SegmentSet.swap`. Must run inside an operation. */
+  async swapSegments(
+    old: readonly SealedSegment[],
+    compacted: SealedSegment,
+    swapFiles: () => Promise<void>,
+  ): Promise<boolean> {
+    const segments = await this.segments();
+    if (!(await segments.swap(old, compacted, swapFiles))) return false;
+    this.#metadata.bytes = segments.bytes;
+    // Otherwise a reader could get a deleted record from the cache, then continue in files from
+    // which its tombstone has been removed.
+    this.#tail.dropBelow(compacted.endOffset);
+    return true;
+  }
+
+  /** Takes a final checkpoint and unloads the log. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    await this.checkpoint('unload');
+    this.#tail.clear();
+  }
+
+  /** Closes the log without flushing, because it is being deleted or quarantined. */
+  async abandon(): Promise<void> {
+    this.#isClosed = true;
+    this.#isAbandoned = true;
+    await this.runOperation(() =>
+      this.#writer.exclusive(() =>
+        // A load trims files. Left running, it could trim those of a new log with the same key.
+        this.#files.whenNotLoading(() => {
+          this.#writer.reset(this.#logEndOffset);
+          this.#unload();
+          this.#tail.clear();
+        }),
+      ),
+    );
+  }
+}
+
+function lower(a: Offset, b: Offset): Offset {
+  return a < b ? a : b;
+}
+
+function outOfRange(from: Offset, { logStartOffset, logEndOffset }: PartitionLog): HighwaterError {
+  const message = `offset ${from} is out of range: the log starts at ${logStartOffset} and ends at ${logEndOffset}`;
+  return new HighwaterError('OFFSET_OUT_OF_RANGE', message, {
+    facts: { logStartOffset, logEndOffset },
+  });
+}
+
+function failureCode(error: unknown): LogFailure['code'] {
+  if (error instanceof FileSystemError && error.isFull) return 'DISK_FULL';
+  if (error instanceof HighwaterError && error.code === 'DAMAGED_LOG') return 'DAMAGED_LOG';
+  return 'STORAGE_ERROR';
+}

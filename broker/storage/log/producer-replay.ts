@@ -1,0 +1,70 @@
+/**
+ * Rebuilds producer state from the latest usable snapshot plus the headers of the batches after it.
+ * Without a snapshot, the whole log is replayed (rule B6.4).
+ */
+import { offset } from '../../../proto/model/offset.ts';
+import { ProducerState, type ProducerStateSettings } from '../core/producer-state.ts';
+import type { LogConfig } from '../log-config.ts';
+import type { LogContext } from '../log-context.ts';
+import type { LogKey } from '../log-key.ts';
+import { findPosition } from '../segment/segment-lookup.ts';
+import { scanFile } from '../segment/segment-scan.ts';
+import type { SegmentSet } from '../segment/segment-set.ts';
+
+export interface ReplayRequest {
+  readonly key: LogKey;
+  readonly segments: SegmentSet;
+  readonly config: LogConfig;
+  readonly end: number;
+  /**
+   * By default, unreadable sectors are skipped like corrupt headers and left for the scrubber to
+   * find. Failing on them would bring the node down after every restart.
+   */
+  readonly failIfUnreadable?: boolean;
+}
+
+/** Returns the state that covers exactly the batches below `request.end`. */
+export async function replayProducers(
+  context: LogContext,
+  request: ReplayRequest,
+): Promise<ProducerState> {
+  const { key, segments, end, failIfUnreadable = false } = request;
+  const oldest = segments.all()[0]?.baseOffset ?? 0;
+  const latest = context.store.producersAt(key, end);
+  // After a truncation below the high watermark, the only snapshot left may be followed by deleted
+  // batches. Using it would accept a retry of the first of those as a new batch.
+  const snapshot = latest !== undefined && latest.endOffset >= oldest ? latest : undefined;
+  const state = new ProducerState(producerSettings(context, request.config), snapshot);
+  const from = snapshot?.endOffset ?? oldest;
+  if (from >= end || !context.rules.replaysProducers) return state;
+
+  const nowMs = context.clock.wall();
+  const start = await findPosition(context.handles, segments, offset(from), !failIfUnreadable);
+  for (const segment of segments.all()) {
+    if (segment.baseOffset < start.segmentBase || segment.bytes === 0) continue;
+    if (segment.baseOffset >= end) break;
+    const isFirst = segment.baseOffset === start.segmentBase;
+    const range = {
+      from: isFirst ? start.position : 0,
+      to: segment.bytes,
+      nextOffset: isFirst ? start.offset : segment.baseOffset,
+      epoch: -1,
+      checkCrc: false,
+      stopAtUnreadable: !failIfUnreadable,
+    };
+    await scanFile(context.handles, segment.path, range, ({ header }) => {
+      if (header.baseOffset >= end) return 'stop';
+      if (header.baseOffset >= from) state.apply(header, nowMs);
+      return 'continue';
+    });
+  }
+  return state;
+}
+
+export function producerSettings(context: LogContext, config: LogConfig): ProducerStateSettings {
+  return {
+    expiryMs: config.producerExpiryMs,
+    maxProducers: context.limits.maxProducersPerLog,
+    rules: context.rules,
+  };
+}

@@ -1,0 +1,350 @@
+/**
+ * Recovers one log after a crash. Every batch above the recovery point is verified, and the log is
+ * truncated at the first invalid one. If that is corruption rather than a torn write, the bytes are
+ * copied first and the log is marked as damaged (rules B4.15, B5.5).
+ *
+ * The epoch history and producer state are rebuilt from the batches. Afterwards the files and
+ * metadata are consistent and durable, and the active flag is cleared.
+ */
+import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
+import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
+import type { ProducerSnapshot } from '../core/producer-state.ts';
+import { replayProducers } from '../log/producer-replay.ts';
+import { defaultLogConfig } from '../log-config.ts';
+import type { LogContext } from '../log-context.ts';
+import { type LogKey, logName } from '../log-key.ts';
+import { hasBytes, type LogMetadata, newLogMetadata } from '../log-metadata.ts';
+import { LogChanges } from '../log-store.ts';
+import { bytesBelow, sumBytes } from '../segment/segment.ts';
+import {
+  keepCopyFrom,
+  type LogFolder,
+  listSegmentFiles,
+  type SegmentFile,
+  trimFiles,
+} from '../segment/segment-files.ts';
+import { ignoreUnreadable, scanSegment } from '../segment/segment-scan.ts';
+import { SegmentSet, segmentContext } from '../segment/segment-set.ts';
+import { finishSwaps } from '../segment/segment-swap.ts';
+import {
+  classifyLogEnd,
+  type RecoveryInput,
+  type TailScan,
+  type TailVerdict,
+} from './tail-verdict.ts';
+
+export interface RecoveryReport {
+  readonly key: LogKey;
+  readonly verdict: TailVerdict;
+  readonly logEndOffset: Offset;
+  readonly bytesScanned: number;
+  readonly bytesTruncated: number;
+  /** What was wrong, if anything. */
+  readonly reason: string | undefined;
+  /** Copies of the truncated bytes, if the log was damaged. */
+  readonly keptPaths: readonly string[];
+}
+
+export async function recoverLog(
+  context: LogContext,
+  key: LogKey,
+  input: RecoveryInput,
+): Promise<RecoveryReport> {
+  const stored = input.metadata;
+  const folder = `${context.logsPath}/${logName(key)}`;
+  const { fs } = context;
+  const logFolder: LogFolder = { fs, handles: context.handles, folder };
+  const files = await finishSwaps(logFolder);
+  const known =
+    stored === 'damaged' ? newLogMetadata(files[0]?.baseOffset ?? offset(0), 'ack', 0) : stored;
+
+  if (known.isTruncating && !input.hadMissingFiles && context.rules.finishesCut) {
+    // Finish the truncation that was committed before the crash.
+    const removeTo = context.store.removableTo(key, known.logStartOffset, known.highWatermark);
+    const remaining = await trimFiles(logFolder, { removeTo, end: known.recoveryPoint }, files);
+    const tail = await scan(context, known, remaining, known);
+    const whole = { verdict: 'whole', fallbackReason: undefined } as const;
+    return commitRecovery(context, logFolder, { key, known, files: remaining, tail, ...whole });
+  }
+  const isReachable =
+    stored !== 'damaged' && !input.hadMissingFiles && reachesRecoveryPoint(files, known);
+  const from = isReachable ? known : rewindToOldestFile(known, files);
+  const tail = await scan(context, from, files, known);
+  const lostVerified =
+    context.rules.checksVerifiedEnd && tail.end.offset < (known.verifiedEnd ?? 0);
+  const isComplete = isReachable && !lostVerified;
+  const isKnownGood = isComplete && !input.isJournalDamaged;
+  const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
+  const fallbackReason = isComplete
+    ? input.isJournalDamaged
+      ? 'the flush journal is damaged'
+      : undefined
+    : 'the segment files end before the offset that is known to have been stored';
+  const kept = isComplete ? known : capVerifiedEpoch(from, tail.epochs);
+  const outcome = { key, known: kept, files, tail, verdict, fallbackReason };
+  return commitRecovery(context, logFolder, outcome).catch(async (error: unknown) => {
+    // A sector below the scanned range is unreadable. Rescan from the start, and end the log there.
+    ignoreUnreadable(error);
+    const filesLeft = await listSegmentFiles(fs, folder);
+    const remaining = await scan(context, rewindToOldestFile(known, files), filesLeft, known);
+    if (remaining.reason === undefined) throw error;
+    const shorter = {
+      known: capVerifiedEpoch(known, remaining.epochs),
+      files: filesLeft,
+      tail: remaining,
+    };
+    return commitRecovery(context, logFolder, { ...outcome, ...shorter, verdict: 'damaged' });
+  });
+}
+
+/** Verifies the log from the recovery point of `from`, rewriting it from that of `known`. */
+async function scan(
+  context: LogContext,
+  from: LogMetadata,
+  files: readonly SegmentFile[],
+  known: LogMetadata,
+): Promise<TailScan> {
+  let end = from.recoveryPoint;
+  let epochs: EpochHistory = from.epochs.filter((entry) => entry.startOffset <= end.offset);
+  let bytesScanned = 0;
+  let reason: string | undefined;
+  const scanned: SegmentFile[] = [];
+  for (const file of files) {
+    if (file.baseOffset < end.segmentBase) continue;
+    const isFirst = file.baseOffset === end.segmentBase && scanned.length === 0;
+    if (!isFirst && file.baseOffset !== end.offset) {
+      reason ??= `the segment at offset ${file.baseOffset} does not continue the log, which ends at ${end.offset}`;
+      break;
+    }
+    if (!isFirst) end = { offset: end.offset, segmentBase: file.baseOffset, position: 0 };
+    const range = {
+      from: end.position,
+      to: file.bytes,
+      nextOffset: end.offset,
+      epoch: end.offset === 0 ? -1 : (epochAt(epochs, offset(end.offset - 1)) ?? -1),
+      checkCrc: context.rules.recoversFromPoint || file === files.at(-1),
+      stopAtUnreadable: true,
+    };
+    scanned.push(file);
+    const lease = await context.handles.lease(file.path, 'write');
+    try {
+      const flushedTo = context.rules.rewritesRecovered
+        ? bytesBelow(file, known.recoveryPoint)
+        : file.bytes;
+      const reader = new RewritingReader(lease.handle, flushedTo);
+      const result = await scanSegment(reader, range, ({ header }) => {
+        epochs = addEpoch(epochs, header.leaderEpoch, header.baseOffset);
+        return 'continue';
+      });
+      await reader.settled();
+      bytesScanned += result.position - range.from;
+      const reached = offset(result.nextOffset ?? end.offset);
+      end = { offset: reached, segmentBase: file.baseOffset, position: result.position };
+      reason = result.reason;
+    } finally {
+      lease.release();
+    }
+    if (reason !== undefined) break;
+  }
+  // An epoch whose leader wrote nothing appears only in the metadata.
+  for (const entry of from.epochs) {
+    const last = epochs.at(-1);
+    if (entry.startOffset === end.offset && (last === undefined || entry.epoch > last.epoch)) {
+      epochs = [...epochs, entry];
+    }
+  }
+  return { start: from.recoveryPoint, end, epochs, bytesScanned, scanned, reason };
+}
+
+function addEpoch(epochs: EpochHistory, epoch: number, baseOffset: Offset): EpochHistory {
+  const last = epochs.at(-1);
+  const isKnown = last !== undefined && (last.epoch === epoch || last.startOffset < baseOffset);
+  if (isKnown && last.epoch >= epoch) return epochs;
+  return beginEpoch(epochs, leaderEpoch(epoch), baseOffset);
+}
+
+/** Copies any corrupt bytes, truncates and flushes the files, and commits the new metadata. */
+async function commitRecovery(
+  context: LogContext,
+  logFolder: LogFolder,
+  outcome: {
+    readonly key: LogKey;
+    readonly known: LogMetadata;
+    /** All of the log's files. Scanning does not change their sizes. */
+    readonly files: SegmentFile[];
+    readonly tail: TailScan;
+    readonly verdict: TailVerdict;
+    readonly fallbackReason: string | undefined;
+  },
+): Promise<RecoveryReport> {
+  const { key, known, files: before, tail, verdict } = outcome;
+  const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
+  const keptPaths = verdict === 'damaged' ? await keepCopyFrom(logFolder, tail.end, kept) : [];
+  // Corruption below the scanned range is still on disk, and only its marker gets it truncated.
+  const hasEarlierDamage = known.damage !== undefined && known.damage.at < tail.start.offset;
+  const damage =
+    verdict === 'damaged' && !hasEarlierDamage
+      ? { at: tail.end.offset, logEndBefore: known.recoveryPoint.offset }
+      : known.damage;
+  // Corrupt metadata is evidence of damage in itself, and a replacement would lack a journal fence.
+  const isMetadataIntact = context.store.metadata(key) !== 'damaged';
+  if (verdict === 'damaged' && isMetadataIntact && context.rules.marksDamageFirst) {
+    // Truncation destroys the evidence, so record the damage first in case of another crash.
+    const marked = new LogChanges().metadata(key, { ...known, damage });
+    await context.store.commit(marked.markActive(key));
+  }
+  for (const file of tail.scanned) {
+    if (context.rules.flushesRecovered) await syncFile(context, file);
+  }
+  const logStartOffset =
+    tail.end.offset < known.logStartOffset ? tail.end.offset : known.logStartOffset;
+  const highWatermark =
+    tail.end.offset < known.highWatermark ? tail.end.offset : known.highWatermark;
+  const removeTo = context.store.removableTo(key, logStartOffset, highWatermark);
+  const remaining = await trimFiles(logFolder, { removeTo, end: tail.end }, before);
+  // Sync even an empty folder: the process that deleted its last file may not have done so.
+  if (before.length > 0 || (await context.fs.stat(logFolder.folder)) !== undefined) {
+    await context.fs.syncDirectory(logFolder.folder);
+    await context.folders.flush();
+  }
+
+  // Keep the old fence. A later startup may find fewer blocks and resume at a lower sequence.
+  const metadata: LogMetadata = {
+    ...known,
+    logStartOffset,
+    highWatermark,
+    recoveryPoint: tail.end,
+    verifiedEnd: undefined,
+    isTruncating: false,
+    bytes: sumBytes(remaining),
+    epochs: tail.epochs,
+    damage,
+    reliedOnPageCache: known.flushMode === 'os',
+  };
+  const snapshot = await rebuildState(context, key, tail, remaining);
+  const changes = new LogChanges().truncateProducers(key, tail.end.offset);
+  context.store.truncateCleanerCheckpoint(changes, key, tail.end.offset);
+  changes.producers(key, snapshot, 0).metadata(key, metadata).markIdle(key);
+  await context.store.commit(changes);
+  return {
+    key,
+    verdict,
+    logEndOffset: tail.end.offset,
+    bytesScanned: tail.bytesScanned,
+    bytesTruncated: sumBytes(before) - sumBytes(remaining),
+    reason: tail.reason ?? outcome.fallbackReason,
+    keptPaths,
+  };
+}
+
+/** Replays producer state, and indexes the scanned range, where followers and consumers resume. */
+async function rebuildState(
+  context: LogContext,
+  key: LogKey,
+  { start, end }: TailScan,
+  files: readonly SegmentFile[],
+): Promise<ProducerSnapshot> {
+  await context.indexes.remove(key, start.segmentBase);
+  const segments = await SegmentSet.load(segmentContext(context, key), files, end);
+  await segments.indexFrom(start);
+  segments.saveActiveIndex();
+  const request = {
+    key,
+    segments,
+    config: defaultLogConfig,
+    end: end.offset,
+    failIfUnreadable: true,
+  };
+  return (await replayProducers(context, request)).snapshot(end.offset);
+}
+
+/** Recovered bytes may be only in the page cache, and must be flushed to count as stored. */
+async function syncFile(context: LogContext, file: SegmentFile): Promise<void> {
+  const lease = await context.handles.lease(file.path, 'write');
+  try {
+    await lease.handle.sync();
+  } finally {
+    lease.release();
+  }
+}
+
+function reachesRecoveryPoint(files: readonly SegmentFile[], metadata: LogMetadata): boolean {
+  if (files.length === 0) return !hasBytes(metadata);
+  const { recoveryPoint: point } = metadata;
+  const file = files.find(({ baseOffset }) => baseOffset === point.segmentBase);
+  if (file === undefined) return point.position === 0;
+  return file.bytes >= point.position;
+}
+
+/**
+ * Moves the recovery point to the oldest file, so that everything is verified. If the oldest files
+ * are missing, the rest is discarded too: silently raising the log start offset instead would make
+ * the followers delete the same records.
+ */
+function rewindToOldestFile(known: LogMetadata, files: readonly SegmentFile[]): LogMetadata {
+  const oldest = files[0]?.baseOffset ?? known.logStartOffset;
+  const base = oldest < known.logStartOffset ? oldest : known.logStartOffset;
+  return {
+    ...known,
+    recoveryPoint: { offset: base, segmentBase: base, position: 0 },
+    epochs: [],
+  };
+}
+
+/**
+ * Lowers the verified epoch to the last one that the remaining files reach. Otherwise an election
+ * among damaged replicas could prefer this log to a longer one.
+ */
+function capVerifiedEpoch(from: LogMetadata, epochs: EpochHistory): LogMetadata {
+  const reached = epochs.at(-1)?.epoch ?? -1;
+  return { ...from, verifiedEpoch: Math.min(from.verifiedEpoch, reached) };
+}
+
+/** Rewritten data is flushed in increments of this size, concurrently with the scan. */
+const rewriteFlushBytes = 32 * 1024 * 1024;
+
+/**
+ * Reads a segment for recovery, writing back exactly the bytes that it reads.
+ *
+ * After a failed fsync, the kernel keeps serving pages that it will never write, and reports
+ * success to the next process (rule B5.2). Rewriting makes them dirty again. This is always done,
+ * because a failing disk may not have recorded that it failed.
+ */
+class RewritingReader implements Pick<FileHandle, 'read'> {
+  readonly #file: FileHandle;
+  #writtenTo: number;
+  #unflushedBytes = 0;
+  #flushing: Promise<void> = Promise.resolve();
+
+  /** Bytes below `flushedTo` are only read. */
+  constructor(file: FileHandle, flushedTo: number) {
+    this.#file = file;
+    this.#writtenTo = flushedTo;
+  }
+
+  async read(target: Uint8Array, position: number): Promise<number> {
+    const count = await this.#file.read(target, position);
+    const from = Math.max(position, this.#writtenTo);
+    const end = position + count;
+    if (from >= end) return count;
+    await writeAll(this.#file, [target.subarray(from - position, count)], from);
+    this.#writtenTo = end;
+    this.#unflushedBytes += end - from;
+    if (this.#unflushedBytes >= rewriteFlushBytes) await this.#flushStored();
+    return count;
+  }
+
+  /** Waits for the flush in flight. The caller must flush whatever was written after it started. */
+  settled(): Promise<void> {
+    return this.#flushing;
+  }
+
+  async #flushStored(): Promise<void> {
+    await this.#flushing;
+    this.#unflushedBytes = 0;
+    this.#flushing = this.#file.sync();
+    // The next `await` of this promise reports the error.
+    this.#flushing.catch(() => undefined);
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Storage startup: detects missing files, redoes the flush journal, finishes interrupted deletions,
+ * and recovers the logs that were active when the last process ended. Idle logs are not opened.
+ */
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import type { DataDirectory } from '../data-directory.ts';
+import { secretSequence } from '../flush/journal-format.ts';
+import { finishRemovals, syncQuarantine } from '../log/log-removal.ts';
+import {
+  type BaseContext,
+  createBaseContext,
+  createLogContext,
+  type LogContext,
+  type StorageOptions,
+} from '../log-context.ts';
+import { type LogKey, logName, parseLogName } from '../log-key.ts';
+import { hasBytes } from '../log-metadata.ts';
+import { LogChanges, LogStore } from '../log-store.ts';
+import { segmentFileName } from '../segment/segment-files.ts';
+import { type RedoResult, redoDirectoryJournal } from './journal-redo.ts';
+import { type RecoveryReport, recoverLog } from './log-recovery.ts';
+
+/** Concurrent recoveries share commits. Each holds 1 MiB, and nothing else needs the disk yet. */
+const maxConcurrentRecoveries = 32;
+const maxConcurrentStats = 32;
+
+export interface StartedStorage {
+  readonly context: LogContext;
+  readonly recovered: readonly RecoveryReport[];
+  readonly strays: readonly string[];
+}
+
+export async function startStorage(options: StorageOptions): Promise<StartedStorage> {
+  const base = createBaseContext(options);
+  try {
+    return await start(options, base);
+  } catch (error) {
+    await restoreCleanShutdown(options, base).catch(() => undefined);
+    if (!(error instanceof FileSystemError && error.isFull)) throw error;
+    // The journal is kept until it is fully redone, and corrupt bytes until they have been copied.
+    const { path } = options.directory;
+    const message = `cannot start: the disk holding ${path} is full. Free some space and restart; no data has been lost.`;
+    throw new HighwaterError('DISK_FULL', message, { cause: error, facts: { path } });
+  }
+}
+
+async function start(options: StorageOptions, base: BaseContext): Promise<StartedStorage> {
+  const { directory, logger } = options;
+  const { fs, path } = directory;
+  const { store, handles, rules } = base;
+  const wasClean = directory.cleanShutdown !== undefined;
+  await fs.makeDirectory(`${path}/logs`);
+  await fs.makeDirectory(`${path}/journal`);
+  await fs.syncDirectory(path);
+  await syncQuarantine(fs, path);
+
+  const logs = wasClean ? 0 : store.activeKeys().length;
+  // With thousands of logs, the node would otherwise be silent for many seconds.
+  if (logs > 0)
+    logger.info('logs-recovering', 'Recovering logs after an unclean shutdown.', { logs });
+  const missing = await findLogsWithoutFolder(directory, store);
+  const short = await markShortLogs(directory, store, missing);
+  const redo: RedoResult = wasClean
+    ? {
+        nextSequence: store.journalFloor(),
+        storedTo: new Map(),
+        isDamaged: false,
+        unreadablePaths: [],
+      }
+    : await redoDirectoryJournal(path, store, { fs, handles, rules });
+  const context = await createLogContext(options, base, redo.nextSequence);
+  await finishRemovals(context);
+  const recovered = await recoverLogs(context, redo, [...missing, ...short]);
+
+  // The journal's contents are now in the segments, so its files can be reused.
+  const floor = secretSequence(redo.nextSequence, options.random);
+  const changes = new LogChanges().journalFloor(floor);
+  // Any missing journal file has been dealt with or was not needed. Do not report it again later.
+  if (redo.isDamaged || wasClean) changes.journalFileCount(0);
+  await store.commit(changes);
+  context.journal.beginAt(floor);
+  for (const file of redo.unreadablePaths) await fs.remove(file);
+  if (redo.unreadablePaths.length > 0) await fs.syncDirectory(`${path}/journal`);
+  return { context, recovered, strays: await findStrays(context) };
+}
+
+/**
+ * A failed startup has accepted no writes, so an earlier clean shutdown still counts. Its marker
+ * also vouches for the index store, which is durable only once it has closed without an error.
+ */
+async function restoreCleanShutdown(
+  { directory, index }: StorageOptions,
+  base: BaseContext,
+): Promise<void> {
+  await index.close();
+  const { cleanShutdown } = directory;
+  if (cleanShutdown !== undefined && base.fatalError() === undefined)
+    await directory.markCleanShutdown(cleanShutdown);
+}
+
+/**
+ * Finds non-empty logs whose folder is gone. An idle log is otherwise trusted without a look at its
+ * files, so its replica could lead or stay in the ISR with no data (rule B3.18).
+ *
+ * Throws if no folder is left at all, which suggests an unmounted disk rather than data loss.
+ */
+async function findLogsWithoutFolder(directory: DataDirectory, store: LogStore): Promise<LogKey[]> {
+  const { fs, path } = directory;
+  const folders = new Set(await fs.list(`${path}/logs`));
+  const missing = [...store.keys()].filter((key) => {
+    const metadata = store.metadata(key);
+    if (metadata === undefined || metadata === 'damaged' || !hasBytes(metadata)) return false;
+    return !folders.has(logName(key));
+  });
+  const isNothingLeft = ![...folders].some((name) => parseLogName(name) !== undefined);
+  if (missing.length === 0 || !isNothingLeft) return missing;
+  // A crash in the middle of quarantining a log also leaves metadata without a folder.
+  const quarantine = `${path}/quarantine`;
+  const quarantined = (await fs.stat(quarantine)) === undefined ? [] : await fs.list(quarantine);
+  const gone = missing.filter(
+    (key) => !quarantined.some((name) => name.startsWith(`${logName(key)}-`)),
+  );
+  if (gone.length === 0) return missing;
+  throw new HighwaterError(
+    'DAMAGED_LOG',
+    `${path}/logs is empty, but ${gone.length} logs had records there. Restore it or mount its disk. ` +
+      'If the data is lost, move this data directory away and start with an empty one.',
+    { facts: { path, logs: gone.length } },
+  );
+}
+
+/**
+ * Marks active logs as damaged if their folder is missing or their files end below the recovery
+ * point. This must precede the journal redo, which would restore a file's length and hide the hole.
+ */
+async function markShortLogs(
+  { fs, path }: DataDirectory,
+  store: LogStore,
+  missing: readonly LogKey[],
+): Promise<LogKey[]> {
+  const gone = new Set(missing.map(logName));
+  const short: LogKey[] = [];
+  const changes = new LogChanges();
+  await forEachConcurrent(store.activeKeys(), maxConcurrentStats, async (key) => {
+    const metadata = store.metadata(key);
+    if (typeof metadata !== 'object') return;
+    const { recoveryPoint: point, logStartOffset } = metadata;
+    const isGone = gone.has(logName(key));
+    const file = `${path}/logs/${logName(key)}/${segmentFileName(point.segmentBase)}`;
+    const bytes = isGone || point.position === 0 ? 0 : ((await fs.stat(file))?.bytes ?? 0);
+    if (!isGone && bytes >= point.position) return;
+    const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, point.segmentBase);
+    const at = offset(Math.min(lostFrom, metadata.damage?.at ?? lostFrom));
+    changes.metadata(key, { ...metadata, damage: { at, logEndBefore: point.offset } });
+    short.push(key);
+  });
+  if (short.length > 0) await store.commit(changes);
+  return short;
+}
+
+/** Recovers all active logs, and the idle logs that have corrupt metadata or `missing` files. */
+async function recoverLogs(
+  context: LogContext,
+  redo: RedoResult,
+  missing: readonly LogKey[],
+): Promise<RecoveryReport[]> {
+  const active = context.store.activeKeys();
+  const names = new Set(active.map(logName));
+  const bad = [...context.store.damagedKeys(), ...missing];
+  const damaged = bad.filter((key) => !names.has(logName(key)));
+  const gone = new Set(missing.map(logName));
+  const reports: RecoveryReport[] = [];
+  await forEachConcurrent([...active, ...damaged], maxConcurrentRecoveries, async (key) => {
+    const metadata = context.store.metadata(key);
+    if (metadata === undefined) return;
+    const report = await recoverLog(context, key, {
+      metadata,
+      storedTo: redo.storedTo.get(logName(key)),
+      isJournalDamaged: redo.isDamaged,
+      hadMissingFiles: gone.has(logName(key)),
+    });
+    reports.push(report);
+    if (report.verdict === 'whole') return;
+    context.logger.warn('log-tail-truncated', 'Recovery truncated a log to its last valid batch.', {
+      log: logName(key),
+      ...report,
+    });
+  });
+  return reports;
+}
+
+/** Reports log folders that have no metadata. They are never deleted (rule B3.17). */
+async function findStrays(context: LogContext): Promise<string[]> {
+  const strays: string[] = [];
+  for (const name of await context.fs.list(context.logsPath)) {
+    const key = parseLogName(name);
+    if (key !== undefined && context.store.metadata(key) === undefined) strays.push(name);
+  }
+  for (const name of strays) {
+    const message = 'Found a log folder that has no metadata on this node. Leaving it untouched.';
+    context.logger.warn('log-stray', message, { path: `${context.logsPath}/${name}` });
+  }
+  return strays;
+}

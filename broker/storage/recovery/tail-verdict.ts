@@ -1,0 +1,147 @@
+/**
+ * Decides whether the invalid bytes at the end of a log are a torn write or corruption (rules
+ * B4.15, B5.5).
+ *
+ * A torn write was never acknowledged and can simply be truncated. Invalid bytes followed by a
+ * valid batch are corruption: they may have been acknowledged, so the replica becomes suspect.
+ * Unflushed writes that reached the disk out of order look the same and are treated the same, which
+ * costs a catch-up from another replica but loses no records.
+ */
+
+import { limits } from '../../../proto/model/limits.ts';
+import { crcMatches, readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { batchHeaderBytes, batchMagic, layout } from '../../../proto/records/batch-layout.ts';
+import type { FileHandle } from '../../../proto/runtime/file-system.ts';
+import type { EpochHistory } from '../core/epoch-history.ts';
+import type { LogContext } from '../log-context.ts';
+import type { LogMetadata, LogPosition } from '../log-metadata.ts';
+import type { SegmentFile } from '../segment/segment-files.ts';
+import { ignoreUnreadable, readFully, unreadableReason } from '../segment/segment-scan.ts';
+
+/** `whole`: nothing to truncate. `torn`: truncate. `damaged`: also keep a copy and report it. */
+export type TailVerdict = 'whole' | 'torn' | 'damaged';
+
+/** The result of scanning a log from `start` to the `end` of its valid batches. */
+export interface TailScan {
+  readonly start: LogPosition;
+  readonly end: LogPosition;
+  readonly epochs: EpochHistory;
+  readonly bytesScanned: number;
+  /** The files that were scanned, fully or in part. */
+  readonly scanned: readonly SegmentFile[];
+  readonly reason: string | undefined;
+}
+
+/** What is known about a log before its files are scanned. */
+export interface RecoveryInput {
+  readonly metadata: LogMetadata | 'damaged';
+  /** The position up to which the journal proves that data was stored, if any. */
+  readonly storedTo: Omit<LogPosition, 'offset'> | undefined;
+  /** If true, stored records may be missing without a trace. */
+  readonly isJournalDamaged: boolean;
+  /** The folder or the end of the files was missing before the journal was redone. */
+  readonly hadMissingFiles: boolean;
+}
+
+export async function classifyLogEnd(
+  context: LogContext,
+  evidence: {
+    readonly input: RecoveryInput;
+    readonly tail: TailScan;
+    readonly files: readonly SegmentFile[];
+    readonly isKnownGood: boolean;
+  },
+): Promise<TailVerdict> {
+  const { input, tail, files } = evidence;
+  if (!evidence.isKnownGood || isShortOf(tail.end, input.storedTo)) return 'damaged';
+  // An interrupted write does not leave an unreadable sector.
+  if (tail.reason === unreadableReason) return 'damaged';
+  let hasLaterBatch = false;
+  let fileBytes = tail.end.position;
+  for (const file of files) {
+    if (file.baseOffset < tail.end.segmentBase) continue;
+    const isLast = file.baseOffset === tail.end.segmentBase;
+    if (isLast) fileBytes = file.bytes;
+    else fileBytes += file.bytes;
+    const from = isLast ? tail.end.position : 0;
+    if (hasLaterBatch || !context.rules.tellsDamage) continue;
+    hasLaterBatch = await mayContainValidBatch(context, file, { from, above: tail.end.offset });
+  }
+  if (hasLaterBatch) return 'damaged';
+  return fileBytes === tail.end.position ? 'whole' : 'torn';
+}
+
+/** Whether the valid batches end before the position that the journal had stored. */
+function isShortOf(end: LogPosition, stored: RecoveryInput['storedTo']): boolean {
+  if (stored === undefined || end.segmentBase > stored.segmentBase) return false;
+  return end.segmentBase < stored.segmentBase || end.position < stored.position;
+}
+
+/**
+ * Searches for a valid batch after invalid bytes, byte by byte since a length may be corrupt.
+ *
+ * Returns true when in doubt, as with an unreadable sector or record values that resemble batches.
+ * A false positive only costs time, but a false negative silently drops acknowledged records.
+ */
+export async function mayContainValidBatch(
+  context: Pick<LogContext, 'handles'>,
+  file: SegmentFile,
+  search: { readonly from: number; readonly above: number },
+): Promise<boolean> {
+  if (file.bytes <= search.from) return false;
+  const lease = await context.handles.lease(file.path, 'write');
+  try {
+    const range = { from: search.from, to: file.bytes, offsetAbove: search.above };
+    return await searchRange(lease.handle, range);
+  } catch (error) {
+    ignoreUnreadable(error);
+    return true;
+  } finally {
+    lease.release();
+  }
+}
+
+/** A byte range, and the lowest base offset that a batch of this log could have in it. */
+interface SearchRange {
+  readonly from: number;
+  readonly to: number;
+  readonly offsetAbove: number;
+}
+
+const chunkBytes = 2 * limits.maxBatchBytes;
+
+/** No real batch lies this many offsets past the corruption. Filters out accidental matches. */
+const maxOffsetSpan = 2 ** 31;
+
+/**
+ * Limits checksum work per chunk. Real batches do not overlap, so they total one chunk at most, but
+ * fake headers inside a record value could claim hundreds of gigabytes.
+ */
+const maxCheckedBytes = 8 * chunkBytes;
+
+/** True if the range holds a valid batch, or more candidates than can be checked. */
+async function searchRange(file: FileHandle, range: SearchRange): Promise<boolean> {
+  // Chunks overlap by the maximum batch size, so every batch lies entirely within one.
+  const step = chunkBytes - limits.maxBatchBytes;
+  for (let start = range.from; start < range.to; start += step) {
+    const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, range.to - start));
+    const count = await readFully(file, chunk, start);
+    if (searchChunk(chunk.subarray(0, count), Math.min(step, count), range.offsetAbove))
+      return true;
+  }
+  return false;
+}
+
+function searchChunk(chunk: Buffer, to: number, offsetAbove: number): boolean {
+  let checkedBytes = 0;
+  for (let at = 0; at < to && at + batchHeaderBytes <= chunk.length; at++) {
+    if (chunk[at + layout.magic] !== batchMagic) continue;
+    const header = readBatchHeader(chunk, at);
+    if (header.kind !== 'batch') continue;
+    if (header.baseOffset < offsetAbove) continue;
+    if (header.baseOffset > offsetAbove + maxOffsetSpan) continue;
+    checkedBytes += header.byteLength;
+    if (checkedBytes > maxCheckedBytes || crcMatches(chunk, header)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,84 @@
+/**
+ * Atomically replaces sealed segments with one compacted file that spans the same offsets.
+ *
+ * A single segment is replaced by a rename. Several take three steps, each followed by a sync of
+ * the folder:
+ * 1. Rename the flushed `.cleaned` file to `.swap`. This is the commit point.
+ * 2. Delete all old segments but the first.
+ * 3. Rename the `.swap` file over the first.
+ *
+ * A crash before the commit point leaves the old segments. After it, `finishSwaps` completes the
+ * swap.
+ */
+import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import {
+  type LogFolder,
+  listFolder,
+  listSegmentFiles,
+  parseSegmentFileName,
+  parseSwapFileName,
+  type SegmentFile,
+  type SwapFile,
+  segmentFileName,
+  swapFileName,
+} from './segment-files.ts';
+
+/** Installs a flushed `.cleaned` file in place of the `replaced` segments that it spans. */
+export async function swapIn(log: LogFolder, file: SwapFile, replaced: number): Promise<void> {
+  const { fs, folder } = log;
+  const cleaned = `${folder}/${swapFileName(file)}`;
+  const swap: SwapFile = { ...file, kind: 'swap' };
+  try {
+    if (replaced === 1) return await renameToSegment(log, cleaned, file);
+    await fs.rename(cleaned, `${folder}/${swapFileName(swap)}`);
+  } catch (error) {
+    if (error instanceof FileSystemError && failedBeforeSwap(error))
+      await fs.remove(cleaned).catch(() => undefined);
+    throw error;
+  }
+  await finishSwap(log, swap);
+}
+
+/** Whether the error is harmless: the disk is healthy and no segment was changed (rule B5.2). */
+export function failedBeforeSwap({ errno, operation, path }: FileSystemError): boolean {
+  if (errno === 'EIO' || errno === 'EROFS') return false;
+  return operation === 'open' || (operation === 'rename' && path.endsWith('.cleaned'));
+}
+
+/** Completes or discards interrupted swaps and lists the segments. The log must not be loaded. */
+export async function finishSwaps(log: LogFolder): Promise<SegmentFile[]> {
+  const { fs, folder } = log;
+  const names = await listFolder(fs, folder);
+  let isListingCurrent = true;
+  for (const name of names) {
+    const file = parseSwapFileName(name);
+    if (file === undefined) continue;
+    isListingCurrent = false;
+    await (file.kind === 'swap' ? finishSwap(log, file) : fs.remove(`${folder}/${name}`));
+  }
+  return listSegmentFiles(fs, folder, isListingCurrent ? names : undefined);
+}
+
+async function finishSwap(log: LogFolder, swap: SwapFile): Promise<void> {
+  const { fs, handles, folder } = log;
+  // The process that renamed the file may have died before syncing the folder.
+  await fs.syncDirectory(folder);
+  for (const name of await fs.list(folder)) {
+    const base = parseSegmentFileName(name);
+    if (base === undefined || base <= swap.baseOffset || base >= swap.endOffset) continue;
+    await handles.remove(`${folder}/${name}`);
+  }
+  await fs.syncDirectory(folder);
+  await renameToSegment(log, `${folder}/${swapFileName(swap)}`, swap);
+}
+
+async function renameToSegment(log: LogFolder, from: string, file: SwapFile): Promise<void> {
+  const { fs, handles, folder } = log;
+  const path = `${folder}/${segmentFileName(file.baseOffset)}`;
+  // Readers that hold the old file finish with it. Later ones open the new file.
+  await handles.invalidate(path);
+  await fs.rename(from, path);
+  await handles.invalidate(path);
+  await handles.invalidate(from);
+  await fs.syncDirectory(folder);
+}
