@@ -1,4 +1,4 @@
-/** The controller role of a node: a member of the quorum, with everything that the active one decides. */
+/** Wires up the controller role: the Raft quorum, cluster monitoring and the control service. */
 
 import {
   createAdminHandlers,
@@ -20,8 +20,9 @@ import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
 import { bootstrapCluster } from '../../controller/state/bootstrap.ts';
 import { ClusterMonitor, probeBroker } from '../../controller/state/cluster-monitor.ts';
-import { DecisionQueue, type MetadataLog } from '../../controller/state/decision-queue.ts';
+import { DecisionQueue } from '../../controller/state/decision-queue.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
+import { quorumMetadataLog } from '../../controller/state/quorum-metadata-log.ts';
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
@@ -37,7 +38,6 @@ import {
   readBootstrapProposal,
 } from '../cluster/bootstrap-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import { tellOtherVoters, tellQuorumDamaged } from './incident-log.ts';
 import type { Machine } from './machine.ts';
 
 export interface ControllerRoleOptions {
@@ -48,7 +48,7 @@ export interface ControllerRoleOptions {
   readonly store: KeyValueStore;
   readonly endpoint: LinkEndpoint;
   readonly quorum: readonly PeerAddress[];
-  /** It says what this node founded its cluster with, if it did. */
+  /** Holds the bootstrap proposal, if this node is one of the initial voters. */
   readonly directory: DataDirectory;
   readonly sessionMs: number;
   readonly electionMs: number;
@@ -57,55 +57,86 @@ export interface ControllerRoleOptions {
 
 export class ControllerRole {
   readonly quorum: Quorum;
-  readonly #watch: ClusterMonitor;
+  readonly #monitor: ClusterMonitor;
   readonly #state: MetadataStateMachine;
   readonly #journal: EventJournal;
-  readonly #follower: JournalFollower;
-  readonly #reach: ReachabilityMonitor;
+  readonly #journalFollower: JournalFollower;
+  readonly #reachability: ReachabilityMonitor;
   readonly #clock: Clock;
-  #hasJoined = false;
+  #hasCaughtUp = false;
   #isStopping = false;
 
-  private constructor(
-    quorum: Quorum,
-    watch: ClusterMonitor,
-    parts: {
-      readonly state: MetadataStateMachine;
-      readonly journal: EventJournal;
-      readonly follower: JournalFollower;
-      readonly reach: ReachabilityMonitor;
-      readonly clock: Clock;
-    },
-  ) {
+  static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
+    const role = new ControllerRole(options, await openRaftStore(options));
+    logQuorumProblems(options, role.quorum);
+    role.quorum.start();
+    role.#monitor.start();
+    role.#journalFollower.start();
+    role.#reachability.start();
+    return role;
+  }
+
+  private constructor(options: ControllerRoleOptions, store: RaftStore) {
+    const { machine, endpoint, nodeId, storageId, sessionMs } = options;
+    const { clock, logger } = machine;
+    const state = new MetadataStateMachine(logger);
+    const quorum = createQuorum(options, store, state);
+    const journal = new EventJournal({ clock, logger });
+    const queue = new DecisionQueue(quorumMetadataLog(quorum, state, journal, clock));
+    const monitor = new ClusterMonitor({
+      machine: state,
+      queue,
+      isActive: () => quorum.isActive,
+      clock,
+      logger,
+      sessionMs,
+      roundRules: machine.rules?.round,
+      fenceBatchSize: machine.partitionsAtOnce,
+      probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
+        probeBroker(endpoint, { nodeId, host, port }, incarnationId),
+    });
+    whenActive(quorum, () => monitor.onActive());
     this.quorum = quorum;
-    this.#watch = watch;
-    this.#state = parts.state;
-    this.#journal = parts.journal;
-    this.#follower = parts.follower;
-    this.#reach = parts.reach;
-    this.#clock = parts.clock;
+    this.#monitor = monitor;
+    this.#state = state;
+    this.#journal = journal;
+    this.#clock = clock;
+
+    const connectedNodes = this.#serveControlRequests(options, queue);
+    endpoint.watch({
+      onUp: () => undefined,
+      onDown: (peer, reason) => monitor.onLinkDown(peer, reason === 'silent'),
+    });
+    const publisher = new MetadataPublisher(state, logger, machine.metadataHistoryBytes);
+    publisher.serve(endpoint);
+    whenRemoved(quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
+    const shared = { nodeId, quorum, journal, endpoint, clock, logger };
+    this.#journalFollower = new JournalFollower(shared);
+    this.#reachability = new ReachabilityMonitor({ ...shared, connectedNodes, machine: state });
+
     quorum.watch(({ leader, term, commitIndex }) => {
-      const { log, leaderCommit: toldCommit } = quorum.state;
-      // What a leader commits in its own term comes after all that was committed before it. A term may last
-      // for months: the snapshot of a start may be of it, and yet far behind.
-      const hasAll = log.termAt(commitIndex) === term && commitIndex >= toldCommit;
-      this.#hasJoined ||= leader !== undefined && hasAll;
+      const { log, leaderCommit } = quorum.state;
+      // An entry committed in the leader's term implies all earlier commits. But a term can last
+      // for months, so an old snapshot may be from this term too. Also compare with the leader's
+      // index.
+      const isCurrent = log.termAt(commitIndex) === term && commitIndex >= leaderCommit;
+      this.#hasCaughtUp ||= leader !== undefined && isCurrent;
     });
   }
 
-  /** The cluster as this controller has applied it. */
+  /** The metadata that this controller has applied. */
   get image(): MetadataImage {
     return this.#state.image;
   }
 
-  /** Why this controller is not ready. As a broker does, it stays ready where the majority is lost later. */
+  /** Why the controller is not ready, if it is not. Losing the quorum later does not count. */
   readiness(): string[] {
-    if (this.#isStopping) return ['stopping: the lead of the quorum moves away first'];
-    if (!this.#hasJoined) return ['not caught up with an active controller yet'];
-    return this.#isVoter ? [] : ['not among the voters: add this controller, or stop it'];
+    if (this.#isStopping) return ['shutting down: transferring quorum leadership'];
+    if (!this.#hasCaughtUp) return ['not caught up with an active controller yet'];
+    return this.#isVoter ? [] : ['not a voter: add this controller to the quorum, or stop it'];
   }
 
-  /** One that was removed hears nothing more, and never finds out that its last leader is gone. */
+  /** A removed voter gets no more updates, so its last known leader may be long gone. */
   get isInTouch(): boolean {
     return this.#isVoter && this.quorum.status.leader !== undefined;
   }
@@ -118,79 +149,33 @@ export class ControllerRole {
     return isVoterIn(this.quorum.status, this.quorum.state.self);
   }
 
-  static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
-    const { machine, endpoint, nodeId, storageId, store, electionMs } = options;
-    const { clock, random, logger, snapshots = snapshotSizes } = machine;
-    const quorumStore = await openFounded(options, store);
-    const state = new MetadataStateMachine(logger);
-    const self = voterId(nodeId, storageId);
-    const quorum = new Quorum({
-      self,
-      store: quorumStore,
-      transport: createLinkTransport({ endpoint, clock, self }),
-      machine: state,
-      clock,
-      random,
-      logger,
-      timing: raftTiming(electionMs, snapshots),
-      snapshotEveryBytes: snapshots.everyBytes,
-      freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
-      ...(machine.rules === undefined ? {} : { rules: machine.rules.quorum }),
-      onFatal: (error) => options.onFailure(error),
-    });
-    const role = ControllerRole.#join(options, quorum, state);
-    if (quorum.status.isDamaged) tellQuorumDamaged(logger, quorum.state.log.last.index);
-    const { voters } = quorum.status;
-    tellOtherVoters(logger, options.clusterId, { voters, named: options.quorum });
-    quorum.start();
-    role.#watch.start();
-    role.#follower.start();
-    role.#reach.start();
-    return role;
-  }
-
-  /** Hands the lead of the quorum over first, so that nobody waits for an election. */
+  /** Transfers quorum leadership before closing, which spares the cluster an election timeout. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await resignLeadership(this.quorum, this.#clock).catch(() => undefined);
     this.close();
   }
 
-  /** Ends its part; another voter takes over after its election. */
+  /** Stops immediately. If this was the active controller, the others elect a new one. */
   close(): void {
-    this.#watch.close();
-    this.#follower.close();
-    this.#reach.close();
+    this.#monitor.close();
+    this.#journalFollower.close();
+    this.#reachability.close();
     this.#journal.wakeWaiters();
     this.quorum.stop();
   }
 
-  static #join(
-    options: ControllerRoleOptions,
-    quorum: Quorum,
-    state: MetadataStateMachine,
-  ): ControllerRole {
+  #serveControlRequests(options: ControllerRoleOptions, queue: DecisionQueue): ConnectedNodes {
     const { machine, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
     const { clock, logger, random } = machine;
-    const journal = new EventJournal({ clock, logger });
-    const queue = new DecisionQueue(groundOf(quorum, state, journal, clock));
-    const watch = new ClusterMonitor({
-      machine: state,
-      queue,
-      isActive: () => quorum.isActive,
-      clock,
-      logger,
-      sessionMs,
-      roundRules: machine.rules?.round,
-      fenceBatchSize: machine.partitionsAtOnce,
-      probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
-        probeBroker(endpoint, { nodeId, host, port }, incarnationId),
-    });
-    whenActive(quorum, () => watch.onActive());
-    const own = { nodeId, ...featureLevels };
-    const voterLevels = trackVoterFeatureLevels(endpoint, own, () => quorum.status.voters);
+    const { quorum } = this;
+    const state = this.#state;
+    const monitor = this.#monitor;
+    const journal = this.#journal;
+    const localLevels = { nodeId, ...featureLevels };
+    const voterLevels = trackVoterFeatureLevels(endpoint, localLevels, () => quorum.status.voters);
     const admin = createAdminHandlers({
-      elections: watch.maintenance.elections,
+      elections: monitor.maintenance.elections,
       random,
       voterLevels,
     });
@@ -204,60 +189,74 @@ export class ControllerRole {
       clock,
       logger,
     });
-    const callers = new ConnectedNodes(nodeId, quorum);
+    const connectedNodes = new ConnectedNodes(nodeId, quorum);
     const service = createControlService({
       identity: { clusterId, storageId },
       quorum,
       machine: state,
       queue,
-      monitor: watch,
+      monitor,
       clock,
       sessionMs,
       electionMs,
       admin,
       journal,
       voters,
-      connectedNodes: callers,
+      connectedNodes,
     });
     recordControllerElections({ nodeId, quorum, journal, clock });
-    acceptRequests(endpoint, 'control', callers.track(service), { clock, logger });
-    endpoint.watch({
-      onUp: () => undefined,
-      onDown: (peer, reason) => watch.onLinkDown(peer, reason === 'silent'),
-    });
-    const feed = new MetadataPublisher(state, logger, machine.metadataHistoryBytes);
-    feed.serve(endpoint);
-    whenRemoved(quorum, voterId(nodeId, storageId), () => feed.disconnectSubscribers());
-    const shared = { nodeId, quorum, journal, endpoint, clock, logger };
-    const follower = new JournalFollower(shared);
-    const reach = new ReachabilityMonitor({ ...shared, connectedNodes: callers, machine: state });
-    return new ControllerRole(quorum, watch, { state, journal, follower, reach, clock });
+    acceptRequests(endpoint, 'control', connectedNodes.track(service), { clock, logger });
+    return connectedNodes;
   }
 }
 
-/**
- * An empty store of a founding voter gets the cluster's first entries. One that has been used is not empty: it
- * has forgotten its votes, as where `meta/` alone was lost, and is not taken for the voter that it was (rule B4.9).
- */
-async function openFounded(
+type RaftStore = Awaited<ReturnType<typeof openQuorumStore>>;
+
+function createQuorum(
   options: ControllerRoleOptions,
-  store: KeyValueStore,
-): ReturnType<typeof openQuorumStore> {
-  const { directory, clusterId, quorum } = options;
+  store: RaftStore,
+  state: MetadataStateMachine,
+): Quorum {
+  const { machine, endpoint, nodeId, storageId, electionMs } = options;
+  const { clock, random, logger, snapshots = snapshotSizes } = machine;
+  const self = voterId(nodeId, storageId);
+  return new Quorum({
+    self,
+    store,
+    transport: createLinkTransport({ endpoint, clock, self }),
+    machine: state,
+    clock,
+    random,
+    logger,
+    timing: raftTiming(electionMs, snapshots),
+    snapshotEveryBytes: snapshots.everyBytes,
+    freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
+    ...(machine.rules === undefined ? {} : { rules: machine.rules.quorum }),
+    onFatal: (error) => options.onFailure(error),
+  });
+}
+
+/**
+ * Opens the Raft store, and writes the cluster's first entries if this is a new initial voter. A
+ * store that was used before and is now empty has forgotten its votes, for example because `meta/`
+ * was deleted. It must not rejoin as the same voter (rule B4.9).
+ */
+async function openRaftStore(options: ControllerRoleOptions): Promise<RaftStore> {
+  const { directory, clusterId, quorum, store } = options;
   const opened = await openQuorumStore(store);
   if (opened.recovery.isEmpty) {
     if (await hadRaftState(directory)) throw raftStateLostError(directory.path);
-    const formation = await readBootstrapProposal(directory);
-    // An offer that came to nothing says nothing about the cluster that was joined instead.
-    if (formation?.clusterId === clusterId)
-      await bootstrapCluster(opened, clusterId, foundersOf(formation, quorum));
+    const proposal = await readBootstrapProposal(directory);
+    // Ignore a failed proposal if the node went on to join a different cluster.
+    if (proposal?.clusterId === clusterId)
+      await bootstrapCluster(opened, clusterId, initialVoters(proposal, quorum));
     else await opened.persist([{ kind: 'persist-hard-state', hard: opened.loaded.hard }]);
   }
   await markRaftStateStored(directory);
   return openQuorumStore(store);
 }
 
-function foundersOf({ voters }: Formation, quorum: readonly PeerAddress[]): Voter[] {
+function initialVoters({ voters }: Formation, quorum: readonly PeerAddress[]): Voter[] {
   return voters.map(({ nodeId, storageId }) => {
     const address = quorum.find((voter) => voter.nodeId === nodeId);
     return {
@@ -270,22 +269,25 @@ function foundersOf({ voters }: Formation, quorum: readonly PeerAddress[]): Vote
   });
 }
 
-function groundOf(
-  quorum: Quorum,
-  state: MetadataStateMachine,
-  journal: EventJournal,
-  clock: Clock,
-): MetadataLog {
-  return {
-    clock,
-    get image() {
-      return state.image;
-    },
-    get isActive() {
-      return quorum.isActive;
-    },
-    propose: (data) => quorum.propose(data),
-    confirm: () => quorum.readIndex(),
-    onCommitted: (events, at) => journal.add(events, at),
-  };
+function logQuorumProblems(options: ControllerRoleOptions, { status, state }: Quorum): void {
+  const { logger } = options.machine;
+  // Logged on every start until repaired, because it explains why a majority may be missing.
+  if (status.isDamaged)
+    logger.error(
+      'quorum-damaged',
+      'The Raft log has lost entries. This controller will not vote or lead until a leader has restored them.',
+      { lastIndex: state.log.last.index },
+    );
+
+  const voters = status.voters.map(({ nodeId }) => nodeId);
+  const configured = options.quorum.map(({ nodeId }) => nodeId);
+  // A controller that is joining knows no voters yet.
+  if (voters.length === 0 || configured.every((nodeId) => voters.includes(nodeId))) return;
+  // Only a warning, since this is expected after removing a voter or recovering the quorum.
+  logger.warn(
+    'quorum-setting-differs',
+    '--quorum lists nodes that are not in the stored voter set, which takes precedence. ' +
+      'If the voters were not changed on purpose, the data directory belongs to another cluster: stop the node and check --data.',
+    { clusterId: options.clusterId, voters, configured },
+  );
 }

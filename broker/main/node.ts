@@ -8,7 +8,6 @@ import {
   type ClusterId,
   type IncarnationId,
   incarnationId,
-  nodeId,
   type StorageId,
 } from '../../proto/model/ids.ts';
 import { checkQuorumAddresses, type NodeConfig } from '../../proto/model/node-settings.ts';

@@ -4,10 +4,10 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
-import { ReplicaManager } from '../replication/replica-manager.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
 import { TrafficStats } from './metrics/traffic.ts';
-import { NodeReadiness } from './readiness.ts';
+import type { NodeReadiness } from './readiness.ts';
 
 export interface ObservedNode {
   readonly nodeId: NodeId;

@@ -3,7 +3,7 @@
  * and the web console all read it from here, so that they always agree.
  */
 
-import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
+import type { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 
 export class NodeReadiness {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
-import { startSingleNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/single-node.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 
 describe.skipIf(browserPath === undefined)('web console token prompt', () => {
@@ -47,7 +47,7 @@ describe.skipIf(browserPath === undefined)('web console Host check', () => {
     const banner = page.locator('#banner p');
     await banner.waitFor();
     expect(await banner.textContent()).toMatch(
-      /^The node is not sending updates: the Host header names another machine\./,
+      /^The node is not sending updates: the Host header does not name this machine; use its IP address or localhost\./,
     );
     await browser.close();
   });

@@ -12,7 +12,7 @@ import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { type ConnectOptions, connect } from '../../client/connect.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
-import { singleNodeConfig } from '../broker/main/lone-node.ts';
+import { singleNodeConfig } from '../broker/main/single-node.ts';
 import { rejection } from './support/rejection.ts';
 
 describe('connect diagnostics', () => {

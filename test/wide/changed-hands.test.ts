@@ -3,7 +3,7 @@ import dns from 'node:dns';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
-import { startSingleNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/single-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 
 async function nodeWith(settings: Readonly<Record<string, string>>) {

@@ -71,7 +71,7 @@ test('a quorum that lost its majority goes on from one survivor, and keeps the r
     for (const node of others) await loseDisk(node);
     await survivor.kill('SIGKILL');
     const [, told] = await highwater('cluster', 'recover', '--data', survivor.data);
-    expect(told).toContain('What may be lost');
+    expect(told).toContain('Recovery may lose');
     expect(told).toContain('Nothing was changed');
     const [code] = await highwater('cluster', 'recover', '--data', survivor.data, '--accept-loss');
     expect(code).toBe(0);

@@ -75,7 +75,7 @@ it('a killed leader is replaced, and joins again when it is restarted', async ()
   const killed = await leader();
   await cluster.kill(killed);
   await send('while it is dead');
-  expect(() => cluster.pause(killed)).toThrow(/does not run/);
+  expect(() => cluster.pause(killed)).toThrow(/is not running/);
   await cluster.restart(killed);
   await inSync(3);
   await expectAll();

@@ -8,7 +8,7 @@ import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 it.each([
-  ['sends all it can', 'scale', 'Each node takes'],
+  ['sends all it can', 'scale', 'Each node accepts'],
   ['has records that nobody acknowledges', 'async-loss', 'One record is sent'],
 ])(
   'a lesson that %s ends at Ctrl-C, and leaves nothing',

@@ -8,7 +8,7 @@ import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
-import { singleNodeConfig } from '../broker/main/lone-node.ts';
+import { singleNodeConfig } from '../broker/main/single-node.ts';
 
 const snapshots = { everyBytes: 20_000, trailingBytes: 0, chunkBytes: 16_000 };
 /** More than one record of a snapshot holds. */

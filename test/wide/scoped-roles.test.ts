@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunningNode } from '../../broker/main/node.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { startSingleNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/single-node.ts';
 
 const tokens = `root anna admin
 shop bert produce:topic:shop.*,consume:topic:shop.*,consume:group:shop-*

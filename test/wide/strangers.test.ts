@@ -11,7 +11,7 @@ import type { RunningNode } from '../../broker/main/node.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { healthCheck, healthWatch } from '../../proto/rpc/grpc/health.ts';
-import { startSingleNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/single-node.ts';
 import { endOf, frame, RawClient } from '../proto/rpc/grpc/raw-client.ts';
 
 const nothing = frame(Buffer.alloc(0));

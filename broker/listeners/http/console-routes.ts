@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { ClientPool } from '../../observability/console/client-pool.ts';
+import type { ClientPool } from '../../observability/console/client-pool.ts';
 import { createGroupsReader } from '../../observability/console/group-pages.ts';
 import type { LiveFeed } from '../../observability/console/live-feed.ts';
 import {

@@ -3,14 +3,15 @@
  * logged and produces a 500 response; it never crashes the node.
  */
 
-import type {
-  IncomingMessage,
-  RequestListener,
-  Server,
-  ServerOptions,
-  ServerResponse,
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerOptions,
+  type ServerResponse,
 } from 'node:http';
-import { createServer, createServer as createTlsServer } from 'node:https';
+import { createServer as createTlsServer } from 'node:https';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { limits } from '../../../proto/model/limits.ts';

@@ -2,7 +2,6 @@
  * The web console's connections to its own cluster. Each token gets a separate client, so that the
  * brokers enforce that user's permissions. Clients are opened on demand and closed when idle.
  */
-import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { Certificates, NodeCertificates } from '../../security/certificates.ts';

@@ -5,7 +5,7 @@
  */
 import type { GroupView } from '../../../proto/console/messages.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 export interface ConsoleClient {
   readonly admin: {

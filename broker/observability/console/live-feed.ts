@@ -4,7 +4,7 @@
  */
 import type { FeedMessage, StateMessage } from '../../../proto/console/messages.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
 import type { ClusterStatus } from '../node-view.ts';

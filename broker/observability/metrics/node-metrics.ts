@@ -9,7 +9,7 @@ import type { NodeView } from '../node-view.ts';
 import { monitorLoopDelay } from './loop-delay.ts';
 import { MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
-import { TrafficStats } from './traffic.ts';
+import type { TrafficStats } from './traffic.ts';
 
 /** One per process however many nodes it hosts, and on real time even if theirs is simulated. */
 let readLoopDelayMs: (() => number) | undefined;

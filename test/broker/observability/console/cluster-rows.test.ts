@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   ClusterRows,
   type ClusterSample,
@@ -40,47 +40,54 @@ function countMapSteps(work: () => void): number {
   return callsOf(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
 }
 
-it('removes each deleted topic in constant time', () => {
-  const rows = new ClusterRows();
-  const empty = clusterOf(1);
-  const full = after(empty, ...created);
-  const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
-  const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
-  expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
-  const steps = countMapSteps(() => expect(rows.delta(afterDelete).goneTopics).toHaveLength(1_999));
-  expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
-  expect(steps).toBeLessThan(10 * topics.length);
-});
-
-it('reports min ISR per partition when replica counts differ within a topic', () => {
-  const config = new Map<string, string>();
-  const mixed = record('topicCreated', {
-    ...{ topicId: topicId(uuid(1)), name: 'mixed', isInternal: false, config },
-    partitions: [
-      state([1], { partition: partitionNumber(0) }),
-      state([1, 2, 3], { partition: partitionNumber(1), isr: state([1]).isr }),
-    ],
+describe('ClusterRows', () => {
+  it('removes each deleted topic in constant time', () => {
+    const rows = new ClusterRows();
+    const empty = clusterOf(1);
+    const full = after(empty, ...created);
+    const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
+    const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
+    expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
+    const steps = countMapSteps(() =>
+      expect(rows.delta(afterDelete).goneTopics).toHaveLength(1_999),
+    );
+    expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
+    expect(steps).toBeLessThan(10 * topics.length);
   });
-  const page = emptyState();
-  applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
-  expect(page.ordered.map(partitionHealth)).toEqual(['in-sync', 'under-min-isr']);
-});
 
-it('sends telemetry that arrived before its partition once the partition is known', () => {
-  const topic = {
-    topicId: topicId(uuid(100)),
-    name: 'grows',
-    isInternal: false,
-    config: new Map(),
-  };
-  const small = after(clusterOf(1), record('topicCreated', { ...topic, partitions: [state([1])] }));
-  const added = [state([1], { partition: partitionNumber(1) })];
-  const grown = after(
-    small,
-    record('partitionsAdded', { topicId: topic.topicId, partitions: added }),
-  );
-  const rows = new ClusterRows();
-  const page = emptyState();
-  for (const image of [small, grown]) applyMessage(page, rows.delta(sampleOf(image)));
-  expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
+  it('reports min ISR per partition when replica counts differ within a topic', () => {
+    const config = new Map<string, string>();
+    const mixed = record('topicCreated', {
+      ...{ topicId: topicId(uuid(1)), name: 'mixed', isInternal: false, config },
+      partitions: [
+        state([1], { partition: partitionNumber(0) }),
+        state([1, 2, 3], { partition: partitionNumber(1), isr: state([1]).isr }),
+      ],
+    });
+    const page = emptyState();
+    applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
+    expect(page.ordered.map(partitionHealth)).toEqual(['in-sync', 'under-min-isr']);
+  });
+
+  it('sends telemetry that arrived before its partition once the partition is known', () => {
+    const topic = {
+      topicId: topicId(uuid(100)),
+      name: 'grows',
+      isInternal: false,
+      config: new Map(),
+    };
+    const small = after(
+      clusterOf(1),
+      record('topicCreated', { ...topic, partitions: [state([1])] }),
+    );
+    const added = [state([1], { partition: partitionNumber(1) })];
+    const grown = after(
+      small,
+      record('partitionsAdded', { topicId: topic.topicId, partitions: added }),
+    );
+    const rows = new ClusterRows();
+    const page = emptyState();
+    for (const image of [small, grown]) applyMessage(page, rows.delta(sampleOf(image)));
+    expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
+  });
 });

@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { EventFollower } from '../../../../broker/observability/console/event-follower.ts';
 import type {
   ReadEventsRequest,
@@ -47,22 +47,24 @@ function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
   };
 }
 
-it('continues from the last sequence that it read', async () => {
-  await follower.poll();
-  await follower.poll();
-  expect(requests.map(({ fromSequence }) => fromSequence)).toEqual([0, 2]);
-  expect(follower.take().map(({ sequence }) => sequence)).toEqual([1, 3]);
-  expect(follower.take()).toEqual([]);
-});
+describe('EventFollower', () => {
+  it('continues from the last sequence that it read', async () => {
+    await follower.poll();
+    await follower.poll();
+    expect(requests.map(({ fromSequence }) => fromSequence)).toEqual([0, 2]);
+    expect(follower.take().map(({ sequence }) => sequence)).toEqual([1, 3]);
+    expect(follower.take()).toEqual([]);
+  });
 
-it('restarts on a new active controller without duplicating events', async () => {
-  await follower.poll();
-  active = nodeId(2);
-  term = 2;
-  await follower.poll();
-  expect(requests.at(-1)).toEqual({ from: 2, fromSequence: 0 });
-  expect(follower.recent.map(({ kind, subject, term }) => `${kind} ${subject} ${term}`)).toEqual([
-    'leader-elected orders/10 1',
-    'leader-elected orders/20 2',
-  ]);
+  it('restarts on a new active controller without duplicating events', async () => {
+    await follower.poll();
+    active = nodeId(2);
+    term = 2;
+    await follower.poll();
+    expect(requests.at(-1)).toEqual({ from: 2, fromSequence: 0 });
+    expect(follower.recent.map(({ kind, subject, term }) => `${kind} ${subject} ${term}`)).toEqual([
+      'leader-elected orders/10 1',
+      'leader-elected orders/20 2',
+    ]);
+  });
 });

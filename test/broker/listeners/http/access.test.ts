@@ -1,0 +1,111 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import {
+  authorizeRead,
+  consoleAccess,
+  isLoopbackHost,
+} from '../../../../broker/listeners/http/access.ts';
+import { createNodeMachine } from '../../../../broker/main/machine.ts';
+import { startNode } from '../../../../broker/main/node.ts';
+import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
+import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
+import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
+
+describe('web console access', () => {
+  it('is enabled on loopback, and requires a token if a tokens file is set', () => {
+    expect(consoleAccess(createNodeConfig({}))).toMatchObject({ kind: 'on', requiresToken: false });
+    expect(consoleAccess(createNodeConfig({ 'tokens-file': 't' }))).toMatchObject({
+      requiresToken: true,
+    });
+  });
+
+  it('is disabled on non-loopback addresses unless the operator opts in', () => {
+    const open = { 'http-listen': '0.0.0.0:9094' };
+    expect(consoleAccess(createNodeConfig(open)).kind).toBe('off');
+    const withTokens = { ...open, 'tokens-file': 't' };
+    expect(consoleAccess(createNodeConfig({ ...withTokens, 'tls-cert': 'c' })).kind).toBe('off');
+    expect(consoleAccess(createNodeConfig({ ...open, 'insecure-listen': 'true' })).kind).toBe(
+      'off',
+    );
+    expect(consoleAccess(createNodeConfig({ ...withTokens, 'insecure-listen': 'true' })).kind).toBe(
+      'on',
+    );
+    expect(consoleAccess(createNodeConfig({ ...open, dashboard: 'on' })).kind).toBe('on');
+    expect(consoleAccess(createNodeConfig({ dashboard: 'off' })).kind).toBe('off');
+  });
+
+  it('requires a principal that may read the cluster', () => {
+    const tokens = tokenAuthorizer('good anna read\n');
+    expect(authorizeRead(tokens, { authorization: 'Bearer good' }).name).toBe('anna');
+    expect(() => authorizeRead(tokens, {})).toThrow(/bearer token/);
+  });
+
+  it('recognizes only loopback names and addresses as a loopback Host', () => {
+    for (const host of ['localhost:9094', '127.0.0.1:1', '[::1]:80', '127.1.2.3', '127.1:80'])
+      expect(isLoopbackHost(host), host).toBe(true);
+    for (const host of [undefined, 'evil.test', '127.0.0.1.evil.test:9094', '10.0.0.1', '[::2]'])
+      expect(isLoopbackHost(host), host).toBe(false);
+  });
+});
+
+describe('HTTP access control of a node', () => {
+  it('requires a token for /metrics but not for /healthz when tokens are configured', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+    await writeFile(join(folder, 'tokens'), 's3cret prometheus read\n');
+    const node = await startSingleNode(join(folder, 'data'), {
+      'tokens-file': join(folder, 'tokens'),
+    });
+    const status = async (path: string, headers = {}) =>
+      (await fetch(`http://${node.addresses.http}${path}`, { method: 'HEAD', headers })).status;
+    const statuses = [
+      await status('/metrics'),
+      await status('/metrics', { authorization: 'Bearer guessed' }),
+      await status('/metrics', { authorization: 'Bearer s3cret' }),
+      await status('/healthz'),
+    ];
+    await node.kill();
+    await rm(folder, { recursive: true });
+    expect(statuses).toEqual([401, 401, 200, 200]);
+  });
+
+  it('rejects a foreign Host header for /metrics on loopback without tokens', async () => {
+    const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+    const node = await startSingleNode(data);
+    const url = `http://${node.addresses.http}/metrics`;
+    const statuses = await Promise.all(
+      ['evil.test:9094', 'localhost'].map((host) => statusForHost(host, url)),
+    );
+    await node.kill();
+    await rm(data, { recursive: true });
+    expect(statuses).toEqual([403, 200]);
+  });
+
+  it('rejects a foreign Host header for a console without tokens in a container', async () => {
+    const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+    const settings = singleNodeConfig(data, {
+      ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
+      ...{ 'insecure-listen': 'true', dashboard: 'on' },
+    });
+    const machine = createNodeMachine(settings);
+    const server = machine.createHttpServer();
+    // Simulates a container port that is published on the host's loopback interface.
+    const published = { ...server, listen: () => server.listen('127.0.0.1', 0) };
+    const contained = { ...machine, createHttpServer: () => published };
+    const node = await startNode(settings, contained, new AbortController().signal);
+    const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
+    const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
+    const statuses = await Promise.all(hosts.map((host) => statusForHost(host, url)));
+    await node.kill();
+    await rm(data, { recursive: true });
+    expect(statuses).toEqual([403, 200, 200, 200, 200]);
+  });
+});
+
+function statusForHost(host: string, url: string): Promise<number | undefined> {
+  return new Promise((resolve) => {
+    get(url, { headers: { host } }, (response) => resolve(response.resume().statusCode));
+  });
+}

@@ -1,0 +1,106 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { serveConsole } from '../../../../broker/listeners/http/console-routes.ts';
+import {
+  createHttpServer,
+  type HttpServer,
+} from '../../../../broker/listeners/http/http-server.ts';
+import { consoleClientFactory } from '../../../../broker/main/node-http.ts';
+import { ClientPool } from '../../../../broker/observability/console/client-pool.ts';
+import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
+import { allowAllAuthorizer } from '../../../../broker/security/authorizer.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { connect } from '../../../../client/index.ts';
+import type { FeedMessage, StateMessage } from '../../../../proto/console/messages.ts';
+import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
+import { startSingleNode } from '../../main/single-node.ts';
+
+describe('web console API', () => {
+  it('cancels a groups or records request when the browser disconnects', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    await client.producer().send({ topic: 'orders', value: 'one' });
+    const open = consoleClientFactory({ clock: nodeClock, random: nodeRandom });
+    const clients = new ClientPool({
+      clock: nodeClock,
+      certificates: undefined,
+      connect: () => open(cluster.brokers),
+    });
+    const http = createHttpServer(silentLogger);
+    let onHandled = (_status: number): void => undefined;
+    // Drop the connection as soon as a request arrives.
+    const dropping: HttpServer = {
+      ...http,
+      route: (path, handler) =>
+        http.route(path, async (request, response) => {
+          request.socket.destroy();
+          await handler(request, response);
+          onHandled(response.statusCode);
+        }),
+    };
+    serveConsole(dropping, {
+      config: createNodeConfig({}),
+      clock: nodeClock,
+      authorizer: allowAllAuthorizer,
+      feed: {} as LiveFeed,
+      clients,
+    });
+    const port = await http.listen('127.0.0.1', 0);
+    const statusOf = (path: string): Promise<number> =>
+      new Promise((resolve) => {
+        onHandled = resolve;
+        get(`http://127.0.0.1:${port}${path}`).on('error', () => undefined);
+      });
+    const statuses = [await statusOf('/api/groups'), await statusOf('/api/records?topic=orders')];
+    await clients.close();
+    await http.close();
+    expect(statuses).toEqual([503, 503]);
+  });
+
+  it('responds to HEAD /api/live without using up a subscriber slot', async () => {
+    const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
+    const node = await startSingleNode(data);
+    const signal = AbortSignal.timeout(3_000);
+    for (let time = 0; time < 40; time++) {
+      const url = `http://${node.addresses.http}/api/live`;
+      expect((await fetch(url, { method: 'HEAD', signal })).status).toBe(200);
+    }
+    await node.kill();
+    await rm(data, { recursive: true });
+  });
+
+  /** Returns the first state message of the live feed that matches. */
+  async function firstState(address: string, matches: (state: StateMessage) => boolean) {
+    const { body } = await fetch(`http://${address}/api/live`);
+    let rest = '';
+    for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+      const lines = (rest + text).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines.filter((candidate) => candidate.startsWith('data:'))) {
+        const message = JSON.parse(line.slice('data:'.length)) as FeedMessage;
+        if ('isStale' in message && matches(message)) return message;
+      }
+    }
+    throw new Error('the stream has ended');
+  }
+
+  it('marks the feed of a controller-only node as stale when it loses its quorum', async () => {
+    const settings = { roles: 'controller', 'election-ms': '200' };
+    await using cluster = await startCluster({ nodes: 2, settings });
+    const [address = ''] = cluster.dashboards;
+    expect(await firstState(address, ({ controller }) => controller !== null)).toMatchObject({
+      isStale: false,
+    });
+    await cluster.kill(2);
+    expect(await firstState(address, ({ controller }) => controller === null)).toMatchObject({
+      isStale: true,
+    });
+  });
+});

@@ -1,0 +1,33 @@
+import { describe, expect, it } from 'vitest';
+import { MetricsRegistry } from '../../../../broker/observability/metrics/registry.ts';
+import {
+  addReplicationMetrics,
+  keepLargest,
+} from '../../../../broker/observability/metrics/replication-metrics.ts';
+import { createNodeView } from '../../../../broker/observability/node-view.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+
+describe('replication metrics', () => {
+  it('iterates the replicas once per scrape for all lag gauges and once for the queues', async () => {
+    let passes = 0;
+    const registry = new MetricsRegistry();
+    addReplicationMetrics(registry, {
+      ...createNodeView({ nodeId: nodeId(1), clock: nodeClock }),
+      replicas() {
+        passes++;
+        return [];
+      },
+    });
+    await registry.render();
+    expect(passes).toBe(2);
+    await Promise.all([registry.render(), registry.render()]);
+    expect(passes).toBe(6);
+  });
+
+  it('keeps the followers with the highest lag when there are too many series', () => {
+    const lags = [0, 3, 0, 90_000, 1].map((ms, partition) => [{ partition }, ms] as const);
+    expect(keepLargest(lags, 2).map(([{ partition }]) => partition)).toEqual([3, 1]);
+    expect(keepLargest(lags, 5)).toEqual(lags);
+  });
+});

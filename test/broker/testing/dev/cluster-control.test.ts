@@ -1,0 +1,74 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import {
+  InProcessControl,
+  ProcessControl,
+} from '../../../../broker/testing/dev/cluster-control.ts';
+import { ProcessNode } from '../../../../broker/testing/process-node.ts';
+import { FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
+
+describe('InProcessControl', () => {
+  it('shows a node as killed if its restart fails', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const control = new InProcessControl(cluster);
+    await control.act(1, 'kill');
+    const other = createServer();
+    onTestFinished(() => void other.close());
+    const port = Number(control.http(1).split(':')[1]);
+    await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
+    await expect(control.act(1, 'restart')).rejects.toThrow('cannot listen');
+    expect(control.nodes()).toEqual([{ id: 1, condition: 'killed', offers: ['restart'] }]);
+  });
+});
+
+/** Records which directions are throttled. */
+class WatchedNetwork extends FaultProxy {
+  readonly slowed = new Set<string>();
+
+  override slow(from: number, to: number, bytesPerSecond: number): void {
+    super.slow(from, to, bytesPerSecond);
+    this.slowed.add(`${from}>${to}`);
+  }
+
+  override release(from: number, to: number): void {
+    super.release(from, to);
+    this.slowed.delete(`${from}>${to}`);
+  }
+}
+
+describe('ProcessControl', () => {
+  let directory: string;
+  let nodes: readonly ProcessNode[];
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'highwater-control-'));
+    const program = join(directory, 'idle.mjs');
+    await writeFile(program, 'setInterval(() => undefined, 1_000);');
+    const logPath = join(directory, 'log');
+    nodes = [1, 2, 3].map((id) => new ProcessNode({ id, settings: new Map(), logPath, program }));
+    for (const node of nodes) node.start();
+  });
+
+  afterAll(async () => {
+    await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  it('keeps the links to a slowed peer throttled when a node is healed', async () => {
+    const network = new WatchedNetwork();
+    const control = new ProcessControl(nodes, network);
+    await control.act(1, 'slow');
+    await control.act(2, 'isolate');
+    await control.act(2, 'heal');
+    expect([...network.slowed].sort()).toEqual(['1>2', '1>3', '2>1', '3>1']);
+    await control.act(2, 'slow');
+    await control.act(1, 'heal');
+    expect([...network.slowed].sort()).toEqual(['1>2', '2>1', '2>3', '3>2']);
+    await control.act(2, 'heal');
+    expect([...network.slowed]).toEqual([]);
+  });
+});

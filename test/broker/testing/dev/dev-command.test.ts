@@ -1,0 +1,170 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createConnection, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { devCommand } from '../../../../broker/testing/dev/dev-command.ts';
+import { devLayout } from '../../../../broker/testing/dev/layout.ts';
+import { runCommand } from '../../../../client/cli/command-line.ts';
+import { connect } from '../../../../client/connect.ts';
+import { nodeFileSystem } from '../../../../proto/runtime/node/node-file-system.ts';
+import { scratch } from '../../../proto/runtime/node/scratch.ts';
+import { builtCommand } from '../../../support/built-command.ts';
+import { failDisk } from '../failing-disk.ts';
+
+async function oneNode() {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-dev-'));
+  onTestFinished(() => rm(data, { recursive: true, force: true }));
+  return { data, ...(await devLayout(data, { count: 1 })) };
+}
+
+function runDev(data: string) {
+  const text = { out: '', err: '' };
+  const sink = (name: keyof typeof text) => ({
+    write: (chunk: Uint8Array | string) => (text[name] += chunk.toString()) !== '',
+    once: () => undefined,
+  });
+  const stop = new AbortController();
+  const host = { out: sink('out'), err: sink('err'), signal: stop.signal, environment: {} };
+  const code = runCommand({ name: 'dev', summary: '', ...devCommand }, ['--data', data], host);
+  onTestFinished(async () => {
+    stop.abort();
+    await code;
+  });
+  return { text, code };
+}
+
+describe('highwater dev', () => {
+  it('reports that the web console port is in use', async () => {
+    const { data, consolePort } = await oneNode();
+    const other = createServer();
+    onTestFinished(() => void other.close());
+    await new Promise<void>((resolve) => other.listen(consolePort, '127.0.0.1', resolve));
+    const { text, code } = runDev(data);
+    expect(await code).toBe(1);
+    expect(text.err).toContain(`port ${consolePort} of the cluster in ${data} is in use`);
+  });
+
+  it('stops a node whose disk fails, prints the cause and offers a restart', async () => {
+    const { data, consolePort, nodes } = await oneNode();
+    const { text } = runDev(data);
+    const pollOptions = { timeout: 10_000 };
+    await expect.poll(() => text.out, pollOptions).toContain('Console');
+    await using client = await connect({ brokers: nodes.map(({ grpc }) => grpc) });
+    await failDisk(client, data);
+    await expect
+      .poll(() => text.err, pollOptions)
+      .toMatch(/^node 1 stopped after a fatal error: .*ENOTDIR/);
+    const controls = await fetch(`http://127.0.0.1:${consolePort}/api/controls`);
+    expect(await controls.json()).toEqual({
+      nodes: [{ id: 1, condition: 'killed', offers: ['restart'] }],
+    });
+  });
+});
+
+const built = new URL('../../../../dist/broker/testing/dev/layout.js', import.meta.url).href;
+const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;
+
+describe('highwater dev data directory', () => {
+  it('chooses a new layout if the previous start failed to write one', async (context) => {
+    const { root: cwd, dispose } = await scratch();
+    context.onTestFinished(dispose);
+    const withNoFileSpace = ['-c', 'ulimit -f 0 && exec "$@"', 'sh', process.execPath];
+    const args = [...withNoFileSpace, '--input-type=module', '--eval', firstStart];
+    expect(spawnSync('sh', args, { cwd, encoding: 'utf8' }).stderr).toContain('EFBIG');
+    expect((await devLayout(cwd, { count: 1 })).nodes).toHaveLength(1);
+  });
+
+  /** Creates the directory of a one-node `dev --processes` cluster. */
+  async function existingCluster() {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    const layout = await devLayout(root, { count: 1, hasProxies: true });
+    return { root, layout, dev: (...args: readonly string[]) => runInterruptedDev(root, args) };
+  }
+
+  /** Runs `highwater dev` with an aborted signal, and returns its exit code and output. */
+  async function runInterruptedDev(root: string, args: readonly string[] = []): Promise<string> {
+    let output = '';
+    const sink = {
+      write: (text: Uint8Array | string) => (output += text.toString()) !== '',
+      once() {},
+    };
+    const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
+    const command = { name: 'dev', summary: '', ...devCommand };
+    return `${await runCommand(command, [...args, '--data', root], host)} ${output}`;
+  }
+
+  it('rejects a node count or mode that does not match the directory', async () => {
+    const { dev } = await existingCluster();
+    expect(await dev('--processes', '--nodes', '2')).toMatch(/^2 .* of 1 nodes, not 2/);
+    expect(await dev()).toMatch(/^1 .* start it with highwater dev --processes/);
+  });
+
+  it.each(['', '{}', 'null', '{"nodes":3,"ports":[1]}'])(
+    'rejects a cluster.json containing "%s" and names the file',
+    async (text) => {
+      const { root, dev } = await existingCluster();
+      writeFileSync(join(root, 'cluster.json'), text);
+      expect(await dev()).toMatch(/^1 .*cluster\.json .*\[INVALID_CONFIG\]\n$/);
+    },
+  );
+
+  it('reports a port that is in use, or a cluster that is already running', async () => {
+    const { root, layout, dev } = await existingCluster();
+    const port = Number(layout.nodes[0]?.peerAdvertised.split(':')[1]);
+    const other = createServer();
+    onTestFinished(() => void other.close());
+    await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
+    expect(await dev('--processes')).toMatch(new RegExp(`^1 .* port ${port} .* is in use`));
+    const lock = await nodeFileSystem({}).lock(join(root, 'cluster.lock'));
+    expect(lock).toBeDefined();
+    expect(await dev('--processes')).toMatch(/^1 .* is already running/);
+    await lock?.release();
+  });
+
+  it('stops on Ctrl-C when the cluster cannot become ready', async () => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    await (await startCluster({ data: root })).close();
+    for (const lost of ['node-2', 'node-3']) rmSync(join(root, lost), { recursive: true });
+    expect(await runInterruptedDev(root)).toBe('0 ');
+  });
+});
+
+describe('highwater dev --processes', () => {
+  let data: string;
+
+  beforeAll(async () => {
+    data = await mkdtemp(join(tmpdir(), 'highwater-dev-'));
+  });
+
+  afterAll(() => rm(data, { recursive: true, force: true }));
+
+  it('stops its nodes when the parent process is killed', async () => {
+    const { nodes } = await devLayout(data, { count: 1, hasProxies: true });
+    const parent = spawn(process.execPath, [builtCommand, 'dev', '--processes', '--data', data]);
+    await once(parent.stdout, 'data');
+    parent.kill('SIGKILL');
+    await once(parent, 'exit');
+    while (await isListening(nodes[0]?.http)) await new Promise((next) => setTimeout(next, 20));
+  });
+
+  /** Only connects, because a request sent to a stopping server may never get a response. */
+  function isListening(address = ''): Promise<boolean> {
+    const socket = createConnection(
+      Number(address.slice(address.lastIndexOf(':') + 1)),
+      '127.0.0.1',
+    );
+    return once(socket, 'connect')
+      .then(
+        () => true,
+        () => false,
+      )
+      .finally(() => socket.destroy());
+  }
+});

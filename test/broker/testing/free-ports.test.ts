@@ -1,0 +1,13 @@
+import { describe, expect, it } from 'vitest';
+import { freePorts } from '../../../broker/testing/free-ports.ts';
+
+describe('freePorts', () => {
+  it.runIf(process.platform === 'linux')(
+    'returns distinct ports below the Linux ephemeral range',
+    async () => {
+      const ports = await freePorts(10);
+      expect(new Set(ports).size).toBe(10);
+      expect(Math.max(...ports)).toBeLessThan(32_768);
+    },
+  );
+});

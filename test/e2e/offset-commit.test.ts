@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest';
+import { startCluster } from '../../broker/testing/cluster.ts';
+import { connect } from '../../client/index.ts';
+import { groupService } from '../../proto/generated/highwater/v1/group.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../proto/model/offset.ts';
+import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { liveHeapBytes } from '../support/live-heap.ts';
+
+describe('offset commits by non-members', () => {
+  it('rejects a commit for a partition that does not exist', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+    const [broker = ''] = cluster.brokers;
+    const channel = new GrpcConnector({ clock: nodeClock }).connect(broker, 'test');
+    const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
+    const offsets = [0, 7].map((number) => ({
+      ...{ topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(number) },
+      ...{ position, note: '' },
+    }));
+    const commit = { group: 'billing', member: '', generation: 0, offsets };
+    const { results } = await channel.unary(groupService.commitOffsets, commit, {
+      deadlineMs: 5_000,
+    });
+    await channel.close();
+    expect(results.map(({ failure }) => failure?.code)).toEqual([undefined, 'UNKNOWN_PARTITION']);
+    const { partitions } = await client.groups.describe('billing');
+    expect(partitions.map(({ partition }) => partition)).toEqual([0]);
+  });
+
+  it('rejects a commit without a position', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+    const channel = new GrpcConnector({ clock: nodeClock }).connect(
+      cluster.brokers[0] ?? '',
+      'test',
+    );
+    const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+    const commit = {
+      group: 'billing',
+      member: '',
+      generation: 0,
+      offsets: [{ ...target, note: '' }],
+    };
+    const { results } = await channel.unary(groupService.commitOffsets, commit, {
+      deadlineMs: 5_000,
+    });
+    await channel.close();
+    expect(results[0]?.failure).toMatchObject({
+      code: 'INVALID_REQUEST',
+      message: 'no position: expected that of the next record to handle',
+    });
+  });
+
+  it('hides the offsets of a deleted topic, even after it is recreated', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    const create = (name: string) =>
+      client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 });
+    const committedTopics = async () =>
+      (await client.groups.describe('billing')).partitions.map(({ topic }) => topic);
+    for (const topic of ['orders', 'refunds']) {
+      await create(topic);
+      await client.groups.reset('billing', { topic, to: 'earliest' });
+    }
+    await client.admin.deleteTopic('orders');
+    expect(await committedTopics()).toEqual(['refunds']);
+    await create('orders');
+    expect(await committedTopics()).toEqual(['refunds']);
+  });
+
+  it('does not retain the full text of a truncated commit note', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+    const channel = new GrpcConnector({ clock: nodeClock }).connect(
+      cluster.brokers[0] ?? '',
+      'test',
+    );
+    const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+    const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
+    const offsets = [{ ...target, position, note: 'n'.repeat(500_000) }];
+    const before = liveHeapBytes();
+    for (let at = 0; at < 60; at++) {
+      const commit = { group: `group-${at}`, member: '', generation: 0, offsets };
+      const { results } = await channel.unary(groupService.commitOffsets, commit, {
+        deadlineMs: 5_000,
+      });
+      expect(results.map(({ failure }) => failure)).toEqual([undefined]);
+    }
+    await channel.close();
+    expect(liveHeapBytes() - before).toBeLessThan(10e6);
+  });
+});
