@@ -33,8 +33,8 @@ export function tuneGarbageCollector(garbageBytes: number): void {
   v8.setFlagsFromString('--no-allocation-site-pretenuring');
   // Copying a young generation of a few MB is faster than coordinating helper threads.
   v8.setFlagsFromString('--no-parallel-scavenge');
-  // With concurrent sweeping, dead buffers still count at the next allocation. That triggers a second
-  // collection straight away, which promotes everything that is alive.
+  // With concurrent sweeping, dead buffers still count at the next allocation. That triggers a
+  // second collection straight away, which promotes everything that is alive.
   v8.setFlagsFromString('--no-concurrent-array-buffer-sweeping');
   limitYoungGeneration();
   retainFreedMemory(garbageBytes);
@@ -72,8 +72,8 @@ function retainFreedMemory(bytes: number): void {
 
 /**
  * Keeps the young generation at two 16 MiB semi-spaces, collected after about 32 MiB of buffers, as
- * V8 did up to Node 22. Later versions let it grow four times as large and collect it so late that a
- * full mark comes first, once per 50 MB of batches. No runtime flag undoes that in every version.
+ * V8 did up to Node 22. Later versions let it grow four times as large and collect it so late that
+ * a full mark comes first, once per 50 MB of batches. No runtime flag undoes that in every version.
  */
 function limitYoungGeneration(): void {
   if (Number.parseInt(process.versions.v8, 10) < 13) return setGrowthFactor(semiSpaceMiB);

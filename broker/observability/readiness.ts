@@ -1,6 +1,6 @@
 /**
- * Whether a node is ready to serve, and if not, why. `/readyz`, the gRPC health service, the metrics
- * and the web console all read it from here, so that they always agree.
+ * Whether a node is ready to serve, and if not, why. `/readyz`, the gRPC health service, the
+ * metrics and the web console all read it from here, so that they always agree.
  */
 
 import type { ClusterIdCheck } from '../cluster/cluster-id-check.ts';

@@ -33,7 +33,9 @@ export interface Principal {
 export type Credentials = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
 
 export interface Authorizer {
-  /** Identifies the client. Throws UNAUTHENTICATED if required credentials are missing or unknown. */
+  /**
+   * Identifies the client. Throws UNAUTHENTICATED if required credentials are missing or unknown.
+   */
   authenticate(credentials: Credentials): Principal;
   /** Throws PERMISSION_DENIED unless the principal may perform the operation. */
   authorize(principal: Principal, operation: Operation, resource: Resource): void;

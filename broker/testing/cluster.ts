@@ -15,7 +15,7 @@ import { createFaultyMachine, type FaultInjector } from './faults/faulty-machine
 export interface ClusterOptions {
   /**
    * Number of nodes, each both a broker and a controller.
-   *  @defaultValue 3
+   * @defaultValue 3
    */
   readonly nodes?: number;
   /** Data directory. By default, a temporary directory that `close` removes. */

@@ -2,10 +2,13 @@
  * Shows the two `semi.sync.on.timeout` policies. A write either fails or degrades to `acks=leader`.
  * Degraded writes are flagged in their receipts, and semi-sync resumes when the followers return.
  */
+
 import type { Acks } from '../../../client/index.ts';
 import { until, waitForLeader } from '../../testing/cluster-view.ts';
+import type { ProcessNode } from '../../testing/process-node.ts';
 import type { Lesson } from '../lesson.ts';
-import { Probes } from '../probes.ts';
+import { type ProbeResult, Probes } from '../probes.ts';
+import type { Stage } from '../stage.ts';
 
 const timeoutMs = 500;
 const strict = { topic: 'strict', partition: 0 } as const;
@@ -17,7 +20,7 @@ export const semiSyncDegradeLesson: Lesson = {
   takeaway:
     'Degrading trades durability for availability. Every degraded write is flagged in its receipt, so the application always knows which guarantee it got.',
   async play(stage) {
-    const { story, claims, recording } = stage;
+    const { story, recording } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
     const { client, target, processes } = cluster;
     const settings = { 'semi.sync.timeout.ms': String(timeoutMs) };
@@ -75,44 +78,51 @@ export const semiSyncDegradeLesson: Lesson = {
     story.step(
       `acks=semi-sync again: stored by nodes ${recovered.receipt?.storedBy.join(' and ') ?? ''}.`,
     );
-    // The receipt may arrive before the log line does.
-    const log = () => Promise.resolve(leader.log.join(''));
-    const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
-    const gaugeAfter = await leader.metric(degradedGauge);
-    claims.equals(
-      'Degraded while the followers are healthy',
-      normal.receipt?.isDegraded ?? true,
-      false,
-    );
-    claims.equals(
-      'Degraded with the followers cut off',
-      degraded.receipt?.isDegraded ?? false,
-      true,
-    );
-    claims.equals('Replicas that stored the degraded write', degraded.receipt?.storedBy ?? [], [
-      leader.id,
-    ]);
-    claims.atLeast('Wait before degrading, in ms', degraded.latencyMs, timeoutMs - 50);
-    claims.equals('The next write is degraded too', next.receipt?.isDegraded ?? false, true);
-    claims.equals(
-      `${degradedGauge}, during and after the fault`,
-      [gauge ?? -1, gaugeAfter ?? -1],
-      [1, 0],
-    );
-    claims.equals(
-      'Outcome of the write to "strict"',
-      failed.text.split(', ')[1] ?? '',
-      'maybe-written',
-    );
-    claims.atLeast(
-      'Replicas that store a write after recovery',
-      recovered.receipt?.storedBy.length ?? 0,
-      2,
-    );
-    claims.equals(
-      'The leader logged the degradation and the recovery',
-      [events.includes('semi-sync-degraded'), events.includes(recovery)],
-      [true, true],
-    );
+    await checkClaims(stage, leader, { normal, degraded, next, failed, recovered }, gauge);
   },
 };
+
+type Results = Record<'normal' | 'degraded' | 'next' | 'failed' | 'recovered', ProbeResult>;
+
+async function checkClaims(
+  { claims }: Stage,
+  leader: ProcessNode,
+  { normal, degraded, next, failed, recovered }: Results,
+  gauge: number | undefined,
+): Promise<void> {
+  // The receipt may arrive before the log line does.
+  const log = () => Promise.resolve(leader.log.join(''));
+  const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
+  const gaugeAfter = await leader.metric(degradedGauge);
+  claims.equals(
+    'Degraded while the followers are healthy',
+    normal.receipt?.isDegraded ?? true,
+    false,
+  );
+  claims.equals('Degraded with the followers cut off', degraded.receipt?.isDegraded ?? false, true);
+  claims.equals('Replicas that stored the degraded write', degraded.receipt?.storedBy ?? [], [
+    leader.id,
+  ]);
+  claims.atLeast('Wait before degrading, in ms', degraded.latencyMs, timeoutMs - 50);
+  claims.equals('The next write is degraded too', next.receipt?.isDegraded ?? false, true);
+  claims.equals(
+    `${degradedGauge}, during and after the fault`,
+    [gauge ?? -1, gaugeAfter ?? -1],
+    [1, 0],
+  );
+  claims.equals(
+    'Outcome of the write to "strict"',
+    failed.text.split(', ')[1] ?? '',
+    'maybe-written',
+  );
+  claims.atLeast(
+    'Replicas that store a write after recovery',
+    recovered.receipt?.storedBy.length ?? 0,
+    2,
+  );
+  claims.equals(
+    'The leader logged the degradation and the recovery',
+    [events.includes('semi-sync-degraded'), events.includes(recovery)],
+    [true, true],
+  );
+}

@@ -159,7 +159,7 @@ function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Serve
     },
     listener,
   );
-  tls.onReload((renewed) => server.setSecureContext(secureContextOptions(renewed)));
+  tls.onReload((reloaded) => server.setSecureContext(secureContextOptions(reloaded)));
   return server;
 }
 

@@ -43,7 +43,8 @@ export async function startConsoleProxy(
   port: number,
 ): Promise<ConsoleProxy> {
   const relay = new NodeRelay(control);
-  // A pipelined response gets no close event while it is queued, and would leak its upstream stream.
+  // A pipelined response gets no close event while it is queued, and would leak its upstream
+  // stream.
   const listener = serializePerConnection((request, response) => {
     handleRequest(control, relay, request, response).catch((error: unknown) =>
       sendJsonError(response, error),
