@@ -17,7 +17,7 @@ const searches = [
   'test/broker/storage/long-lived-logs.test.ts',
   'test/broker/storage/staying-awake.test.ts',
   'test/broker/observability/console/group-pages.test.ts',
-  'test/broker/replication/many-partitions.test.ts',
+  'test/broker/replication/replication-streams-scale.test.ts',
   'test/broker/api/large-group.test.ts',
   'test/broker/api/metadata-parts.test.ts',
   'test/broker/api/waiting-writes.test.ts',

@@ -117,7 +117,7 @@ export class PartitionReader {
         return this.#serve(verdict, room);
       case 'wait':
         return verdict;
-      case 'refused':
+      case 'rejected':
         return verdict.code === 'SHUTTING_DOWN' ? this.#stopped() : this.failed(verdict.code);
       case 'position-lost':
         return this.failed('POSITION_LOST', { divergedAt: this.#earliest(verdict.divergedAt) });

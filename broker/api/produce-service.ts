@@ -248,7 +248,7 @@ function isNew({ isLeader, log }: Partition, batch: BatchHeader): boolean {
 
 /** Also where its place there is forgotten. */
 function isInLog(verdict: ProducerVerdict | undefined): boolean {
-  if (verdict?.kind === 'refused') return verdict.code === 'DUPLICATE_SEQUENCE';
+  if (verdict?.kind === 'rejected') return verdict.code === 'DUPLICATE_SEQUENCE';
   return verdict?.kind === 'duplicate';
 }
 

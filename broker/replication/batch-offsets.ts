@@ -1,10 +1,10 @@
-/** Where runs of whole batches begin and end, read from their heads alone. */
+/** Reads offsets from the headers of batches that have already been validated. */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
 import { readInt64 } from '../../proto/records/int64.ts';
 
-/** The exclusive end offset of checked batches: of the last batch in the last buffer. */
+/** The exclusive end offset of the last batch in the last buffer. */
 export function endOffsetOf(buffers: readonly Buffer[]): Offset {
   const last = buffers.at(-1);
   invariant(last !== undefined && last.length > 0, 'a run of batches is not empty');

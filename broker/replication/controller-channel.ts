@@ -1,11 +1,11 @@
 /**
- * What replicas say to the active controller: proposals of leaders, answers to election rounds,
- * resignations. Those of one turn leave together, so that a node with thousands of partitions asks
- * once and not thousands of times.
+ * Carries messages from local replicas to the controllers: ISR proposals, resignations, leadership
+ * transfers and election reports. Messages from one event-loop tick are batched, so a broker with
+ * thousands of partitions sends a few requests, not thousands.
  *
- * A round is answered again until its outcome is known here: the first answer may have reached a
- * controller that is not active any more (rule 6.5). A controller that still has answers before it is not
- * given them again: with very many rounds the repetitions alone would keep it from deciding any.
+ * An election report is repeated until the election is decided, because it may have reached a
+ * controller that is no longer active (rule 6.5). Repeats skip a controller that has not yet
+ * acknowledged earlier reports; with many elections, they alone could keep it from deciding any.
  */
 import type {
   PartitionProposal,
@@ -13,54 +13,62 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { BrokerEpoch, LeaderEpoch } from '../../proto/model/offset.ts';
+import {
+  type BrokerEpoch,
+  type LeaderEpoch,
+  leaderEpoch,
+  offset,
+} from '../../proto/model/offset.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { Effect, IsrProposal } from './core/effects.ts';
-import { proposalReason } from './core/proposal-reason.ts';
-import { goodPartOf, tailOf } from './good-part.ts';
+import { epochAt } from '../storage/core/epoch-history.ts';
+import type { IsrProposal, SendElectionReport } from './core/effects.ts';
+import { proposalReason } from './core/proposals.ts';
 import { LagMeter } from './lag-measurement.ts';
-import type { PartitionDriver } from './partition-driver.ts';
-import { answerTimeoutMs, type ConversationOptions, ProposalLine } from './proposal-line.ts';
+import {
+  type ControllerChannelOptions,
+  ProposalQueue,
+  requestTimeoutMs,
+} from './leader/proposal-queue.ts';
+import type { Replica } from './replica.ts';
+import type { ReplicaLog } from './replica-log.ts';
 
-/** So long a proposal waits for the bytes that it tells of. */
-const evidenceMs = 50;
-const reaskMs = 250;
-/** Answers in one message: far below the bound of a repeated field. */
-const answersMax = 5_000;
-
-type Answer = Extract<Effect, { kind: 'answer-promise' }>;
+/** How long a proposal waits for the lag in bytes, which only goes into the event journal. */
+const lagTimeoutMs = 50;
+const repeatIntervalMs = 250;
+/** Well below the size limit of a repeated protobuf field. */
+const maxReportsPerRequest = 5_000;
 
 export class ControllerChannel {
-  readonly #options: ConversationOptions;
-  readonly #proposals: ProposalLine;
-  #answers: PromiseAnswer[] = [];
-  #repeated: PromiseAnswer[] = [];
-  /** Messages with answers that a controller has not taken yet. */
-  readonly #untaken = new Map<NodeId, number>();
-  readonly #openRounds = new Map<PartitionDriver, LeaderEpoch>();
-  readonly #lag: LagMeter;
+  readonly #options: ControllerChannelOptions;
+  readonly #proposals: ProposalQueue;
+  #newReports: PromiseAnswer[] = [];
+  #repeatedReports: PromiseAnswer[] = [];
+  /** The number of unacknowledged report requests for each controller. */
+  readonly #inFlight = new Map<NodeId, number>();
+  readonly #openElections = new Map<Replica, LeaderEpoch>();
+  readonly #lagMeter: LagMeter;
   readonly #schedule: () => void;
-  #isReasking = false;
+  #isRepeatScheduled = false;
   #isClosed = false;
 
-  constructor(options: ConversationOptions) {
+  constructor(options: ControllerChannelOptions) {
     this.#options = options;
-    this.#proposals = new ProposalLine(options);
-    this.#lag = new LagMeter(options.clock, evidenceMs);
+    this.#proposals = new ProposalQueue(options);
+    this.#lagMeter = new LagMeter(options.clock, lagTimeoutMs);
     this.#schedule = oncePerTick(options.clock, () => this.#flush());
   }
 
-  propose(driver: PartitionDriver, proposal: IsrProposal): void {
+  propose(replica: Replica, proposal: IsrProposal): void {
     const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = proposal;
-    const { reason, evidence, removedAt } = proposalReason(driver.state, proposal);
-    const head = this.#head(driver, leaderEpoch);
-    this.#lag.measure(driver.log, removedAt, (measured) => {
+    const { reason, evidence, removedAt } = proposalReason(replica.state, proposal);
+    const base = this.#baseProposal(replica, leaderEpoch);
+    this.#lagMeter.measure(replica.log, removedAt, (measured) => {
       const bytes = Array.from(
         measured,
         ([node, sum]) => [`behindBytes.${node}`, `${sum}`] as const,
       );
       const wire: PartitionProposal = {
-        ...head,
+        ...base,
         reason,
         evidence: new Map([...evidence, ...bytes]),
         partitionEpoch,
@@ -69,50 +77,55 @@ export class ControllerChannel {
         semiSyncReplicas,
         offeredTo,
       };
-      this.#proposals.add({ driver, wire, proposal: proposal.proposal });
+      this.#proposals.add({ replica, wire, proposal: proposal.proposal });
     });
   }
 
-  resign(driver: PartitionDriver, leaderEpoch: LeaderEpoch): void {
+  resign(replica: Replica, leaderEpoch: LeaderEpoch): void {
     this.#proposals.add({
-      driver,
-      wire: { ...this.#head(driver, leaderEpoch), resigns: true },
+      replica,
+      wire: { ...this.#baseProposal(replica, leaderEpoch), resigns: true },
       proposal: undefined,
     });
   }
 
-  handOverReady(driver: PartitionDriver, successor: NodeId, leaderEpoch: LeaderEpoch): void {
+  transferReady(replica: Replica, successor: NodeId, leaderEpoch: LeaderEpoch): void {
     this.#proposals.add({
-      driver,
-      wire: { ...this.#head(driver, leaderEpoch), handedOverTo: successor },
+      replica,
+      wire: { ...this.#baseProposal(replica, leaderEpoch), handedOverTo: successor },
       proposal: undefined,
     });
   }
 
-  answerPromise(driver: PartitionDriver, answer: Answer): void {
-    const { leaderEpoch } = answer;
-    // The mark outlasts a place in the in-sync set that was proposed before the log was cut.
-    const isSuspect = answer.isSuspect || driver.log.isDamaged;
-    const { topicId, partition } = driver;
-    const isRepeated = this.#openRounds.get(driver) === leaderEpoch;
-    const good = goodPartOf(driver.log, { ...answer, isSuspect });
-    (isRepeated ? this.#repeated : this.#answers).push({
+  sendElectionReport(replica: Replica, report: SendElectionReport): void {
+    const { leaderEpoch } = report;
+    const { topicId, partition, log } = replica;
+    // A proposal from before a repair may have put this replica in the ISR, which clears
+    // `isSuspect` in the core. The damage marker stays until the log is really refilled.
+    const suspect = report.isSuspect || log.isDamaged;
+    const { verifiedEpoch, storedEnd } = log.isDamaged ? intactPosition(log, report) : report;
+    // Only unclean elections compare the epoch of the last record.
+    const last = log.history.findLast(({ startOffset }) => startOffset < storedEnd);
+    const isRepeated = this.#openElections.get(replica) === leaderEpoch;
+    (isRepeated ? this.#repeatedReports : this.#newReports).push({
       topicId,
       partition,
       leaderEpoch,
-      ...good,
-      ...tailOf(driver.log, good.storedEnd),
-      logStart: driver.log.startOffset,
-      suspect: isSuspect,
+      verifiedEpoch,
+      storedEnd,
+      lastEpoch: last?.epoch,
+      lastEpochStart: last?.startOffset,
+      logStart: log.startOffset,
+      suspect,
     });
-    this.#openRounds.set(driver, leaderEpoch);
+    this.#openElections.set(replica, leaderEpoch);
     this.#schedule();
-    this.#reaskLater();
+    this.#scheduleRepeat();
   }
 
-  /** Another controller is active: it has to be told what the former one may have known alone. */
+  /** Resends what only the previous active controller may have known. */
   activeChanged(): void {
-    this.#reask();
+    this.#repeatReports();
     this.#proposals.activeChanged();
   }
 
@@ -121,8 +134,8 @@ export class ControllerChannel {
     this.#isClosed = true;
   }
 
-  #head(driver: PartitionDriver, leaderEpoch: LeaderEpoch): PartitionProposal {
-    const { topicId, partition, state } = driver;
+  #baseProposal(replica: Replica, leaderEpoch: LeaderEpoch): PartitionProposal {
+    const { topicId, partition, state } = replica;
     return {
       topicId,
       partition,
@@ -138,56 +151,67 @@ export class ControllerChannel {
   }
 
   #flush(): void {
-    const [answers, repeated] = [this.#answers, this.#repeated];
-    this.#answers = [];
-    this.#repeated = [];
+    const [reports, repeated] = [this.#newReports, this.#repeatedReports];
+    this.#newReports = [];
+    this.#repeatedReports = [];
     const epoch = this.#options.brokerEpoch();
     if (this.#isClosed || epoch === undefined) return;
-    // To every controller: one that becomes active in the middle of a round knows them already.
+    // Standbys get the reports too, so that one taking over mid-election already has them.
     for (const controller of this.#options.links.nodeIds) {
-      const isFree = !this.#untaken.has(controller);
-      this.#sendAnswers(controller, epoch, isFree ? [...answers, ...repeated] : answers);
+      const isIdle = !this.#inFlight.has(controller);
+      this.#sendReports(controller, epoch, isIdle ? [...reports, ...repeated] : reports);
     }
   }
 
-  #sendAnswers(at: NodeId, brokerEpoch: BrokerEpoch, all: readonly PromiseAnswer[]): void {
+  #sendReports(controller: NodeId, brokerEpoch: BrokerEpoch, all: readonly PromiseAnswer[]): void {
     const { nodeId, links } = this.#options;
-    for (let i = 0; i < all.length; i += answersMax) {
-      const answers = all.slice(i, i + answersMax);
-      const message = { nodeId, brokerEpoch, answers };
-      this.#untaken.set(at, (this.#untaken.get(at) ?? 0) + 1);
-      // What is lost is sent again by the next round of questions.
+    for (let i = 0; i < all.length; i += maxReportsPerRequest) {
+      const reports = all.slice(i, i + maxReportsPerRequest);
+      const message = { nodeId, brokerEpoch, answers: reports };
+      this.#inFlight.set(controller, (this.#inFlight.get(controller) ?? 0) + 1);
+      // Failures are ignored because the reports are repeated anyway.
       links
-        .call(at, controlMethods.promiseAnswers, message, answerTimeoutMs)
+        .call(controller, controlMethods.promiseAnswers, message, requestTimeoutMs)
         .catch(() => undefined)
-        .finally(() => this.#taken(at));
+        .finally(() => this.#onReportsDone(controller));
     }
   }
 
-  #taken(at: NodeId): void {
-    const left = (this.#untaken.get(at) ?? 0) - 1;
-    if (left > 0) this.#untaken.set(at, left);
-    else this.#untaken.delete(at);
+  #onReportsDone(controller: NodeId): void {
+    const remaining = (this.#inFlight.get(controller) ?? 0) - 1;
+    if (remaining > 0) this.#inFlight.set(controller, remaining);
+    else this.#inFlight.delete(controller);
   }
 
-  #reaskLater(): void {
-    if (this.#isReasking) return;
-    this.#isReasking = true;
-    this.#options.clock.after(reaskMs, () => {
-      this.#isReasking = false;
-      this.#reask();
+  #scheduleRepeat(): void {
+    if (this.#isRepeatScheduled) return;
+    this.#isRepeatScheduled = true;
+    this.#options.clock.after(repeatIntervalMs, () => {
+      this.#isRepeatScheduled = false;
+      this.#repeatReports();
     });
   }
 
-  #reask(): void {
-    for (const [driver, epoch] of [...this.#openRounds]) {
-      const { metadata, role } = driver.state;
+  #repeatReports(): void {
+    for (const [replica, epoch] of [...this.#openElections]) {
+      const { metadata, role } = replica.state;
       const isOpen =
         metadata?.leader === undefined &&
         metadata?.leaderEpoch === epoch &&
         role.kind !== 'stopped';
-      if (isOpen && !this.#isClosed) driver.step({ kind: 'promise-asked', leaderEpoch: epoch });
-      else this.#openRounds.delete(driver);
+      if (isOpen && !this.#isClosed)
+        replica.step({ kind: 'repeat-election-report', leaderEpoch: epoch });
+      else this.#openElections.delete(replica);
     }
   }
+}
+
+type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;
+
+/** Limits a damaged replica's election report to the intact part of its log (rules 6.5, 6.6). */
+function intactPosition(log: ReplicaLog, { verifiedEpoch, storedEnd }: LogPosition): LogPosition {
+  const end = offset(Math.min(storedEnd, log.intactEnd));
+  // An epoch whose start is lost is no longer verified, or this remnant would beat a longer log.
+  const reached = epochAt(log.history, end) ?? leaderEpoch(0);
+  return { verifiedEpoch: reached < verifiedEpoch ? reached : verifiedEpoch, storedEnd: end };
 }

@@ -9,9 +9,9 @@
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { Additions } from './added-replicas.ts';
 import { behindSinceMs } from './core/lag.ts';
 import type { PartitionState } from './core/state.ts';
+import type { Additions } from './replica.ts';
 import { ReplicaLog } from './replica-log.ts';
 
 export interface ReplicaProgress {

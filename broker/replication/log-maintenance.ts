@@ -1,21 +1,19 @@
 /**
- * What is done to the logs of all replicas hosted here, leaders and followers alike, beside
- * everything else: retention, compaction, and the search for damage. One log at a time, each at its
- * pace; a replica decides for itself, since all three only touch what lies below its watermark. And it is
- * told when the disk is full; a replica that this has stopped is opened again once there is room.
+ * Schedules background work on the local logs: retention, compaction and scrubbing for corruption.
+ * Leaders and followers run these independently, which is safe because records are removed only
+ * below the high watermark. Each task handles one log at a time.
+ *
+ * It also watches the disk space, and has replicas reopened once a full disk has space again.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
-import { tellDisk } from '../partitions/disk-news.ts';
-import { RetentionTries } from '../partitions/retention-tries.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { PartitionDriver } from './partition-driver.ts';
-import type { ReplicaNode } from './replica-node.ts';
 
 export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
@@ -25,21 +23,19 @@ export interface LogMaintenanceOptions {
     replicas(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;
   };
-  readonly troubled: ReplicaNode['troubled'];
-  /** Bad bytes were found and copied aside. */
+  /** Called after a scrub has found corruption and saved a copy of it. */
   onDamage(driver: PartitionDriver, damage: FoundDamage): void;
-  /** The log of a replica that had failed would take something again, or has only to answer an election. */
-  onRoom(driver: PartitionDriver): void;
+  /** Called when a failed replica can accept writes again, or is needed for an election. */
+  onRecoverable(driver: PartitionDriver): void;
 }
 
-/** One kind of work. */
-interface Chore {
-  /** Asked of thousands of replicas, of which most have nothing due: cheap, and at once. */
+interface Task {
+  /** Must be cheap: it runs for thousands of replicas, most of which have nothing to do. */
   isDue(driver: PartitionDriver): boolean;
   run(driver: PartitionDriver): Promise<unknown>;
 }
 
-/** What was done since the start, for metrics. */
+/** Totals since start-up, for metrics. */
 export interface MaintenanceCounts {
   compactions: number;
   compactedBytes: number;
@@ -48,18 +44,18 @@ export interface MaintenanceCounts {
   damagesFound: number;
 }
 
-/** Pause between two rounds of the search: a node with little data does not read it all the time. */
+/** The pause between scrub passes, so that a node with little data is not always reading it. */
 const scrubPauseMs = 60_000;
-/** What opening a log costs, in bytes of the search: thousands of small ones would otherwise have no pace. */
-const scrubbedLogBytes = 512 * 1024;
-/** How soon a full disk is told, and room made there. */
+/**
+ * The throttle charge for opening a log. Thousands of small logs would otherwise be unthrottled.
+ */
+const scrubBytesPerLog = 512 * 1024;
 const diskCheckMs = 1_000;
-/** How often replicas that it has stopped are looked at, and files in which readers met bad bytes. */
-const roomCheckMs = 5_000;
-/** What has to fit for a replica to take part again. */
-const roomBytes = 1024 * 1024;
-/** Replicas that one turn of the event loop looks at. */
-const lookedAtPerTurn = 500;
+/** How often failed replicas and files with read errors are checked. */
+const healthCheckMs = 5_000;
+/** The space that a failed replica needs in order to be reopened. */
+const minReopenBytes = 1024 * 1024;
+const replicasPerSlice = 500;
 
 export class LogMaintenance {
   readonly counts: MaintenanceCounts = {
@@ -70,150 +66,175 @@ export class LogMaintenance {
     damagesFound: 0,
   };
   readonly #options: LogMaintenanceOptions;
-  readonly #compactionPace: TokenBucket;
-  readonly #scrubPace: TokenBucket | undefined;
-  readonly #promptPace: TokenBucket;
+  readonly #compactionThrottle: TokenBucket;
+  readonly #scrubThrottle: TokenBucket | undefined;
+  readonly #unthrottled: TokenBucket;
   readonly #timers = new Set<Timer>();
-  readonly #tries = new RetentionTries();
-  readonly #retention: Chore = {
+  /** Replicas whose last retention run failed. They may have files that the log size omits. */
+  readonly #retentionFailed = new WeakSet<PartitionDriver>();
+  /** Replicas with a failed log or with read errors, so that checks need not scan all replicas. */
+  readonly #unhealthy = new Set<PartitionDriver>();
+  readonly #retention: Task = {
     isDue: (driver) => this.#mayExpire(driver),
-    run: (driver) => this.#tries.retain(driver),
+    run: (driver) => this.#applyRetention(driver, { logRepeats: true }),
   };
-  readonly #makingRoom: Chore = {
+  readonly #diskFullRetention: Task = {
     isDue: (driver) => this.#mayExpire(driver),
-    run: (driver) => this.#tries.makeRoom(driver),
+    // This runs every few seconds for every log, so leave repeated failures to the regular pass.
+    run: (driver) => this.#applyRetention(driver, { logRepeats: false }),
   };
-  readonly #compaction: Chore = {
+  readonly #compaction: Task = {
     isDue: (driver) =>
       driver.state.metadata?.settings.isCompacted !== false &&
-      !isStopped(driver) &&
-      this.#options.logs.mayCompact(driver, isEverywhere(driver)),
+      !driver.isStopped &&
+      this.#options.logs.mayCompact(driver, isFullyReplicated(driver)),
     run: (driver) => this.#compact(driver),
   };
-  /** Their readers ask again until another replica leads: the search may come there only after days. */
-  readonly #badFiles: Chore = {
+  /** Readers of a corrupt file are stuck, and the regular scrub might reach it only days later. */
+  readonly #urgentScrub: Task = {
     isDue: (driver) =>
-      driver.log.badFiles.hasNew &&
-      (!isStopped(driver) || isStoppedByLog(driver)) &&
-      mayOthersHaveIt(driver),
-    run: (driver) => this.#scrubBadFile(driver),
+      driver.log.corruptFiles.hasQueued &&
+      (!driver.isStopped || hasFailedLog(driver)) &&
+      hasRepairSource(driver),
+    run: (driver) => this.#scrubCorruptFile(driver),
   };
-  /** Retention looks at these before its next round. */
-  readonly #due = new Set<PartitionDriver>();
-  #lacksRoom = false;
+  /** Replicas that get a retention run ahead of the regular pass. */
+  readonly #retentionDue = new Set<PartitionDriver>();
+  #isDiskFull = false;
   #isStopped = false;
 
   constructor(options: LogMaintenanceOptions) {
     this.#options = options;
     const { compactionBytesPerSecond, scrubBytesPerSecond } = options.logs.limits;
-    this.#compactionPace = new TokenBucket(options.clock, compactionBytesPerSecond);
-    this.#scrubPace =
+    this.#compactionThrottle = new TokenBucket(options.clock, compactionBytesPerSecond);
+    this.#scrubThrottle =
       scrubBytesPerSecond > 0 ? new TokenBucket(options.clock, scrubBytesPerSecond) : undefined;
-    this.#promptPace = new TokenBucket(options.clock, Number.POSITIVE_INFINITY);
+    this.#unthrottled = new TokenBucket(options.clock, Number.POSITIVE_INFINITY);
   }
 
   start(): void {
     const { retentionCheckMs, compactionCheckMs } = this.#options.logs.limits;
-    this.#every(retentionCheckMs, () => this.#each(this.#retention));
-    this.#every(compactionCheckMs, () => this.#each(this.#compaction));
-    this.#every(diskCheckMs, () => this.#tellRoom());
-    this.#every(roomCheckMs, () => this.#lacksRoom && this.#each(this.#makingRoom));
-    this.#every(roomCheckMs, () => this.#lookForRoom());
-    this.#every(roomCheckMs, () => this.#each(this.#badFiles, this.#troubled()));
-    const pace = this.#scrubPace;
-    if (pace === undefined) return;
-    const search: Chore = {
-      isDue: (driver) => !isStopped(driver) && this.#options.logs.mayScrub(driver),
+    this.#every(retentionCheckMs, () => this.#runTask(this.#retention));
+    this.#every(compactionCheckMs, () => this.#runTask(this.#compaction));
+    this.#every(diskCheckMs, () => this.#checkDiskSpace());
+    this.#every(healthCheckMs, () => this.#isDiskFull && this.#runTask(this.#diskFullRetention));
+    this.#every(healthCheckMs, () => this.#reopenRecovered());
+    this.#every(healthCheckMs, () => this.#runTask(this.#urgentScrub, this.#unhealthyReplicas()));
+    const throttle = this.#scrubThrottle;
+    if (throttle === undefined) return;
+    const scrub: Task = {
+      isDue: (driver) => !driver.isStopped && this.#options.logs.mayScrub(driver),
       run: async (driver) => {
-        await this.#scrub(driver, pace);
-        await pace.take(scrubbedLogBytes);
+        await this.#scrub(driver, throttle);
+        await throttle.take(scrubBytesPerLog);
       },
     };
-    this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#each(search));
+    this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#runTask(scrub));
   }
 
-  /** Retention looks at the replica at once: its settings have changed. */
-  retainSoon(driver: PartitionDriver): void {
-    this.#due.add(driver);
-    if (this.#due.size > 1) return;
+  /** Adds a replica whose log has failed or has had read errors to the periodic health checks. */
+  markUnhealthy(driver: PartitionDriver): void {
+    this.#unhealthy.add(driver);
+  }
+
+  /** Schedules a retention run after the topic's settings have changed. */
+  scheduleRetention(driver: PartitionDriver): void {
+    this.#retentionDue.add(driver);
+    if (this.#retentionDue.size > 1) return;
     this.#options.clock.soon(() => {
-      const due = [...this.#due];
-      this.#due.clear();
-      void this.#each(this.#retention, due);
+      const due = [...this.#retentionDue];
+      this.#retentionDue.clear();
+      void this.#runTask(this.#retention, due);
     });
   }
 
-  /** Room on the disk of the logs. */
+  /** The free space on the log disk. */
   get space(): LogDirectory['space'] {
     return this.#options.logs.space;
   }
 
-  /** Ends what goes on within one read or write. */
+  /** Cancels all tasks. A running one ends after its current read or write. */
   stop(): void {
     this.#isStopped = true;
-    this.#compactionPace.close();
-    this.#scrubPace?.close();
-    this.#promptPace.close();
+    this.#compactionThrottle.close();
+    this.#scrubThrottle?.close();
+    this.#unthrottled.close();
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
   }
 
-  /** Again and again, with a pause between the end of one round and the beginning of the next. */
-  #every(ms: number, round: () => unknown): void {
+  /** Runs `task` repeatedly, with `ms` between the end of one run and the start of the next. */
+  #every(ms: number, task: () => unknown): void {
     if (this.#isStopped) return;
     const timer = this.#options.clock.after(ms, () => {
       this.#timers.delete(timer);
-      void Promise.resolve(round()).finally(() => this.#every(ms, round));
+      void Promise.resolve(task()).finally(() => this.#every(ms, task));
     });
     this.#timers.add(timer);
   }
 
-  /** Once for the node, however many writes are refused. */
-  #tellRoom(): void {
-    if (this.space.isOutOfSpace === this.#lacksRoom) return;
-    this.#lacksRoom = !this.#lacksRoom;
-    tellDisk(this.#options.logs, this.#options.logger);
-    if (this.#lacksRoom) void this.#each(this.#makingRoom);
-  }
-
-  /** Those that still are, and still are hosted; the others are forgotten. */
-  #troubled(): PartitionDriver[] {
-    const { troubled } = this.#options;
-    for (const driver of troubled) {
-      const isTroubled = isStoppedByLog(driver) || driver.log.badFiles.hasNew;
-      if (!isTroubled || !this.#isHosted(driver)) troubled.delete(driver);
+  /** Logs each change between full and not full once, however many writes are rejected. */
+  #checkDiskSpace(): void {
+    const { logs, logger } = this.#options;
+    if (logs.space.isOutOfSpace === this.#isDiskFull) return;
+    this.#isDiskFull = !this.#isDiskFull;
+    const fields = { freeBytes: logs.space.freeBytes, reserveBytes: logs.limits.reserveBytes };
+    if (logs.space.isFullDespiteFreeBytes) {
+      const message =
+        'The disk rejects writes although it has free bytes. Check for exhausted inodes (df -i) or a quota.';
+      logger.warn('disk-full', message, fields);
+    } else if (this.#isDiskFull) {
+      logger.warn('disk-full', 'The disk is full; rejecting writes until space is freed.', fields);
+    } else {
+      logger.info(
+        'disk-space-available',
+        'The disk has free space again; accepting writes.',
+        fields,
+      );
     }
-    return [...troubled];
+    if (this.#isDiskFull) void this.#runTask(this.#diskFullRetention);
   }
 
-  /** Another may have taken its place, and the log with it. */
+  /** Returns the unhealthy replicas, after dropping those that recovered or were closed. */
+  #unhealthyReplicas(): PartitionDriver[] {
+    for (const driver of this.#unhealthy) {
+      const isUnhealthy = hasFailedLog(driver) || driver.log.corruptFiles.hasQueued;
+      if (!isUnhealthy || !this.#isHosted(driver)) this.#unhealthy.delete(driver);
+    }
+    return [...this.#unhealthy];
+  }
+
+  /** False once the replica is closed, even if a new one has taken over its log. */
   #isHosted(driver: PartitionDriver): boolean {
     return this.#options.hosted.find(driver.topicId, driver.partition) === driver;
   }
 
-  /** Only a full disk passes, and damage that was looked at: a log that failed otherwise refuses from then on. */
-  #lookForRoom(): void {
-    for (const driver of this.#troubled()) {
-      if (!isStoppedByLog(driver)) continue;
-      if (driver.log.badFiles.hasNew && mayOthersHaveIt(driver)) continue;
-      const refusal = driver.log.checkAppend(roomBytes);
-      // An election may wait for it, and nothing is read or deleted without a leader.
-      const isAsked = refusal === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
-      if (refusal === undefined || isAsked) this.#options.onRoom(driver);
+  /** Only a full disk or scrubbed corruption is recoverable. Other failed logs keep rejecting. */
+  #reopenRecovered(): void {
+    for (const driver of this.#unhealthyReplicas()) {
+      if (!hasFailedLog(driver)) continue;
+      if (driver.log.corruptFiles.hasQueued && hasRepairSource(driver)) continue;
+      const rejection = driver.log.checkAppend(minReopenBytes);
+      // An election may be waiting for it, and without a leader nothing can be read or deleted.
+      const isNeededForElection =
+        rejection === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
+      if (rejection === undefined || isNeededForElection) this.#options.onRecoverable(driver);
     }
   }
 
-  /** One after the other; what fails in one log is told, and does not keep the others waiting. */
-  async #each(chore: Chore, drivers = [...this.#options.hosted.replicas()]): Promise<void> {
-    let looked = 0;
+  /** Runs a task on one replica after another. A failure is logged and does not stop the pass. */
+  async #runTask(task: Task, drivers = [...this.#options.hosted.replicas()]): Promise<void> {
+    const slice = new TimeSlice(this.#options.clock, { maxItems: replicasPerSlice });
+    await slice.yield();
     for (const driver of drivers) {
-      if (looked++ % lookedAtPerTurn === 0) await yieldToEventLoop(this.#options.clock);
+      if (slice.isExhausted) await slice.yield();
+      slice.spend(1);
       if (this.#isStopped) return;
       try {
-        if (chore.isDue(driver)) await chore.run(driver);
+        if (task.isDue(driver)) await task.run(driver);
       } catch (error) {
         const { topicId, partition } = driver;
-        const message = 'Work on a log in the background failed; it is tried again.';
+        const message = 'Retention, compaction or scrubbing failed for a log and will be retried.';
         const facts = { topicId, partition, error: String(error) };
         this.#options.logger.warn('log-maintenance-failed', message, facts);
       }
@@ -221,24 +242,40 @@ export class LogMaintenance {
   }
 
   #mayExpire(driver: PartitionDriver): boolean {
-    const isBusy = isStopped(driver) ? !this.#waitsForRoom(driver) : driver.state.log.isCutting;
-    return !isBusy && (this.#tries.hasFailed(driver) || this.#options.logs.mayExpire(driver));
+    const isBusy = driver.isStopped
+      ? !this.#isWaitingForSpace(driver)
+      : driver.state.log.isTruncating;
+    return !isBusy && (this.#retentionFailed.has(driver) || this.#options.logs.mayExpire(driver));
   }
 
-  /** A full disk has stopped the replica. Its log is whole, and nobody else could make room there. */
-  #waitsForRoom(driver: PartitionDriver): boolean {
-    if (!isStoppedByLog(driver) || !this.#isHosted(driver)) return false;
-    const refusal = driver.log.checkAppend(0);
-    return refusal === undefined || refusal === 'DISK_FULL';
+  async #applyRetention(
+    driver: PartitionDriver,
+    { logRepeats }: { logRepeats: boolean },
+  ): Promise<void> {
+    const hadFailed = this.#retentionFailed.has(driver);
+    try {
+      await driver.applyRetention();
+      this.#retentionFailed.delete(driver);
+    } catch (error) {
+      this.#retentionFailed.add(driver);
+      if (logRepeats || !hadFailed) throw error;
+    }
+  }
+
+  /** A replica stopped by a full disk has an intact log, and needs retention to free space. */
+  #isWaitingForSpace(driver: PartitionDriver): boolean {
+    if (!hasFailedLog(driver) || !this.#isHosted(driver)) return false;
+    const rejection = driver.log.checkAppend(0);
+    return rejection === undefined || rejection === 'DISK_FULL';
   }
 
   async #compact(driver: PartitionDriver): Promise<void> {
     const { logs, logger } = this.#options;
     const { topicId, partition } = driver;
     const report = await logs.compact(driver, {
-      throttle: this.#compactionPace,
+      throttle: this.#compactionThrottle,
       maxMapBytes: logs.limits.maxCompactionMapBytes,
-      mayDropTombstones: isEverywhere(driver),
+      mayDropTombstones: isFullyReplicated(driver),
     });
     if (report === undefined || report.kind === 'nothing-due') return;
     const { kind, passes, bytesBefore, bytesAfter, recordsDropped, damage } = report;
@@ -248,28 +285,31 @@ export class LogMaintenance {
     const facts = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
     if (kind !== 'damaged' && kind !== 'no-space')
       return logger.info('log-compacted', 'A log was compacted.', { ...facts, recordsDropped });
-    const message = 'A log cannot be compacted: it has bad bytes, or the disk has no room for it.';
-    logger.warn('compaction-held-up', message, { ...facts, recordsDropped, ...damage });
+    const message =
+      'Cannot compact a log, because it is corrupt or the disk lacks space (see "outcome").';
+    logger.warn('compaction-blocked', message, { ...facts, recordsDropped, ...damage });
     if (damage === undefined) return;
-    // As a reader tells it: every pass would end there until the search comes by, which may be never.
-    driver.log.badFiles.note(new HighwaterError('DAMAGED_LOG', damage.reason, { facts: damage }));
+    // Request a scrub as a reader would. Otherwise every compaction would stop at the same place.
+    driver.log.corruptFiles.record(
+      new HighwaterError('DAMAGED_LOG', damage.reason, { facts: damage }),
+    );
   }
 
-  async #scrubBadFile(driver: PartitionDriver): Promise<void> {
-    const { badFiles } = driver.log;
-    const path = badFiles.take();
+  async #scrubCorruptFile(driver: PartitionDriver): Promise<void> {
+    const { corruptFiles } = driver.log;
+    const path = corruptFiles.take();
     if (path === undefined) return;
     try {
-      if (!(await this.#scrub(driver, this.#promptPace, path))) badFiles.forget(path);
+      if (!(await this.#scrub(driver, this.#unthrottled, path))) corruptFiles.forget(path);
     } catch (caught) {
-      badFiles.putBack(path);
+      corruptFiles.requeue(path);
       throw caught;
     }
   }
 
-  /** True if damage was found. */
-  async #scrub(driver: PartitionDriver, pace: TokenBucket, path?: string): Promise<boolean> {
-    const report = await this.#options.logs.scrub(driver, pace, path);
+  /** Scrubs the log, or only `path`. Resolves to true if it found corruption. */
+  async #scrub(driver: PartitionDriver, throttle: TokenBucket, path?: string): Promise<boolean> {
+    const report = await this.#options.logs.scrub(driver, throttle, path);
     this.counts.scrubbedBytes += report?.bytes ?? 0;
     if (report?.damage === undefined) return false;
     this.counts.damagesFound++;
@@ -278,23 +318,19 @@ export class LogMaintenance {
   }
 }
 
-/** While nobody leads or nobody else is in sync, as during a restart of the others, nothing could come of it. */
-export function mayOthersHaveIt({ state: { self, metadata } }: PartitionDriver): boolean {
+/** A repair needs a leader and another in-sync replica, which may be missing during restarts. */
+export function hasRepairSource({ state: { self, metadata } }: PartitionDriver): boolean {
   if (metadata === undefined) return true;
   return metadata.leader !== undefined && metadata.isr.some((node) => node !== self);
 }
 
-/** Every replica is in sync, so each has what lies below the watermark, deletions included. */
-function isEverywhere(driver: PartitionDriver): boolean {
+/** True if every replica is in sync and so has all tombstones below the high watermark. */
+function isFullyReplicated(driver: PartitionDriver): boolean {
   const { metadata } = driver.state;
   if (metadata?.leader === undefined) return false;
   return metadata.replicas.every(({ nodeId }) => metadata.isr.includes(nodeId));
 }
 
-function isStopped({ state: { role } }: PartitionDriver): boolean {
-  return role.kind === 'stopped';
-}
-
-function isStoppedByLog({ state: { role } }: PartitionDriver): boolean {
+function hasFailedLog({ state: { role } }: PartitionDriver): boolean {
   return role.kind === 'stopped' && role.why === 'log-failed';
 }

@@ -1,94 +1,157 @@
 /**
- * Runs one replica: one queue of inputs, stepped one after the other, effects begun in order before
- * the next step. All decisions are the core's; this file only carries them out. Nothing is per record.
+ * Runs one replica: feeds inputs to the state machine in `core/` one at a time, and carries out its
+ * effects on the log, the replication streams and the controller channel. The core makes the
+ * protocol decisions. All work here is per batch, never per record.
  */
 
+import type { PartitionState as CommittedState } from '../../proto/metadata/records.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { BatchHeader } from '../../proto/records/batch-header.ts';
-import { stampBatch } from '../../proto/records/batch-header.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import {
+  type BrokerEpoch,
+  type LeaderEpoch,
+  type Offset,
+  offset,
+} from '../../proto/model/offset.ts';
+import { SequenceMap } from '../../proto/model/queue.ts';
+import { type BatchHeader, stampBatch } from '../../proto/records/batch-header.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
-import type { LogFailure } from '../storage/log/partition-log.ts';
-import { additionsAt, type MovedPartition } from './added-replicas.ts';
-import { AskedMove, type PlacedPartition } from './asked-move.ts';
-import { checkReplicated } from './batch-intake.ts';
-import type { AppendProduced, Effect, ProduceResult } from './core/effects.ts';
+import type { LogFailure, PartitionLog } from '../storage/log/partition-log.ts';
+import { ControllerChannel } from './controller-channel.ts';
+import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './core/effects.ts';
 import type { Input } from './core/inputs.ts';
+import { isFollowerBehindLogStart, joinWindowMs } from './core/joining.ts';
 import { needsTicks } from './core/leader.ts';
-import { isCoveredByLease } from './core/lease-cover.ts';
-import { step } from './core/partition.ts';
-import { isBelowMinimum } from './core/produce.ts';
+import { isCoveredByLease } from './core/leadership-transfer.ts';
+import { isBelowMinIsr } from './core/produce.ts';
 import {
   decideRead,
-  isSettled,
+  isWatermarkCurrent,
   latestOffset,
   type ReadRequest,
   type ReadVerdict,
 } from './core/reading.ts';
+import type { Rules } from './core/rules.ts';
 import { isDegraded } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
-import { DeletionPause } from './deletion-pause.ts';
+import { createPartition, step } from './core/state-machine.ts';
+import { validateBatches } from './follower/batch-validation.ts';
 import {
   type FollowerLag,
   followerLags,
   type ReplicaProgress,
   replicaProgress,
 } from './lag-measurement.ts';
+import { TransferTracker } from './leader/transfer-tracker.ts';
 import type { Leadership, Partition, ProduceOptions } from './partition.ts';
-import { PendingRequests, waitFor } from './pending-requests.ts';
-import type { Replica, ReplicatedBatches } from './replica.ts';
-import type { ReplicaLog, ReplicaLogListener } from './replica-log.ts';
-import type { ReplicaNode } from './replica-node.ts';
+import type { Additions, LogSubscriber, Replica, ReplicatedBatches } from './replica.ts';
+import { ReplicaLog, type ReplicaLogListener } from './replica-log.ts';
+import { ReplicationStreams } from './replication-streams.ts';
+
+/** The broker-wide services that a replica uses. `ReplicaRuntime` implements them. */
+export interface ReplicaNode {
+  readonly clock: Clock;
+  readonly streams: ReplicationStreams;
+  readonly controller: Omit<ControllerChannel, 'activeChanged' | 'close'>;
+  /** Logs a replication event. */
+  record(replica: PartitionDriver, event: PartitionEvent): void;
+  /**
+   * Expires the broker lease if it is due. Called before every input and read, so that work queued
+   * during a process stall never relies on an expired lease (rules 6.7, B3.14).
+   */
+  checkLease(): void;
+  /** Calls `replica.tick` periodically until it returns false. */
+  requestTicks(replica: PartitionDriver): void;
+  /** Reports that the replica is offline until it is reopened. */
+  logFailed(replica: PartitionDriver, failure: LogFailure): void;
+  /** Reports an error after which the node must stop. */
+  fail(error: unknown): void;
+}
+
+export interface ReplicaHost {
+  readonly nodeId: NodeId;
+  readonly brokerEpoch: BrokerEpoch;
+  readonly node: ReplicaNode;
+  readonly isLeaseHeld: () => boolean;
+  /** Every rule, unless a simulation breaks one. */
+  readonly rules: Rules | undefined;
+}
+
+/** What a replica inherits from earlier replicas of its partition on this node. */
+export interface InheritedState {
+  /** The highest stream number used so far. Leaders ignore lower numbers but accept gaps. */
+  readonly streams: number;
+  readonly forfeitedEpoch: LeaderEpoch | undefined;
+}
+
+interface PendingRequest {
+  /** Cleared on append, so that a waiting request does not retain its buffer. */
+  batch: Buffer | undefined;
+  readonly done: (result: ProduceResult) => void;
+}
+
+/** Whatever followers do, record deletions are paused for at most a fifth of the time. */
+const deletionPauseIntervalMs = 5 * joinWindowMs;
 
 export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
+  /** For this folder and the simulator. Other code uses the `Partition` members. */
   readonly state: PartitionState;
-  /** Set by the node while it gives this replica ticks. */
-  isTicked = false;
-  /** Set by the node when this replica begins to lead. */
-  ledSinceMs = 0;
-  additions: Replica['additions'];
-  feedSlots: Replica['feedSlots'] = [];
   readonly #node: ReplicaNode;
-  /** Inputs that came during a step; mostly none does. */
-  #inputs: Input[] | undefined;
-  readonly #requests = new PendingRequests();
-  #readers: Set<() => void> | undefined;
+  readonly #onUnhealthy: (replica: PartitionDriver) => void;
+  /** Inputs that arrived during a step. Allocated on demand, since that is rare. */
+  #queuedInputs: Input[] | undefined;
   #isStepping = false;
-  /** From the leader, until they are appended. Kept longer, they would outlive every collection. */
+  #isTicking = false;
+  readonly #requests = new SequenceMap<PendingRequest>();
+  #listeners: Set<() => void> | undefined;
+  #subscribers: readonly LogSubscriber[] = [];
+  /** The batches of the current `replicated` input. Cleared on append so they can be collected. */
   #replicated: readonly Buffer[] | undefined;
-  /** Whom this replica had a stream to. */
-  #followed: NodeId | undefined;
-  readonly #move = new AskedMove();
-  readonly #pause = new DeletionPause();
+  /** The leader to which this replica last opened a stream. */
+  #streamLeader: NodeId | undefined;
+  #leaderSinceMs = 0;
+  #additions: Additions | undefined;
+  readonly #transfers = new TransferTracker();
+  #deletionsPausedAtMs = -Infinity;
 
+  /**
+   * Opens a replica over `log`. It has no role until it is given metadata. `onUnhealthy` is called,
+   * possibly repeatedly, when the log has failed or a read has hit corruption.
+   */
   constructor(
-    identity: { readonly topicId: TopicId; readonly partition: PartitionNumber },
-    log: ReplicaLog,
-    state: PartitionState,
-    node: ReplicaNode,
+    host: ReplicaHost,
+    log: PartitionLog,
+    committed: CommittedState,
+    inherited: InheritedState,
+    onUnhealthy: (replica: PartitionDriver) => void,
   ) {
-    this.topicId = identity.topicId;
-    this.partition = identity.partition;
-    this.log = log;
-    this.state = state;
-    this.#node = node;
-    log.listen(this);
-  }
-
-  stored(end: Offset, cuts: number): void {
-    this.step({ kind: 'stored', end, cuts });
-  }
-
-  failed(failure: LogFailure): void {
-    this.#node.logFailed(this, failure);
-    this.step({ kind: 'log-failed', isDiskFull: failure.code === 'DISK_FULL' });
-  }
-
-  troubled(): void {
-    this.#node.troubled.add(this);
+    const { nodeId, brokerEpoch, rules } = host;
+    this.topicId = log.key.topicId;
+    this.partition = committed.partition;
+    this.log = new ReplicaLog(log);
+    this.state = createPartition({
+      self: nodeId,
+      brokerEpoch,
+      logStart: log.logStartOffset,
+      logEnd: log.logEndOffset,
+      storedEnd: log.storedEnd,
+      history: log.epochs,
+      watermark: log.highWatermark,
+      verifiedEpoch: this.log.verifiedEpoch,
+      isSuspect: committed.suspects.includes(nodeId) || this.log.isDamaged,
+      forfeitedEpoch: inherited.forfeitedEpoch,
+      isLeaseHeld: host.isLeaseHeld(),
+      streams: inherited.streams,
+      ...(rules === undefined ? {} : { rules }),
+    });
+    this.#node = host.node;
+    this.#onUnhealthy = onUnhealthy;
+    this.log.listen(this);
   }
 
   get nodeId(): NodeId {
@@ -112,7 +175,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   get isHighWatermarkCurrent(): boolean {
-    return isSettled(this.state);
+    return isWatermarkCurrent(this.state);
   }
 
   get latestOffset(): Offset | undefined {
@@ -120,7 +183,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   get truncationCount(): number {
-    return this.state.log.cuts;
+    return this.state.log.truncations;
   }
 
   get leaderEpoch(): LeaderEpoch | undefined {
@@ -151,7 +214,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   get isUnderMinIsr(): boolean {
     const { role } = this.state;
-    return role.kind === 'leader' && isBelowMinimum(this.state, role);
+    return role.kind === 'leader' && isBelowMinIsr(this.state, role);
   }
 
   get isSemiSyncDegraded(): boolean {
@@ -159,7 +222,11 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   get inFlightBytes(): number {
-    return this.feedSlots.reduce((sum, slot) => sum + slot.bytesUnderWay, 0);
+    return this.#subscribers.reduce((sum, subscriber) => sum + subscriber.inFlightBytes, 0);
+  }
+
+  get additions(): Additions | undefined {
+    return this.#additions;
   }
 
   get nowMs(): number {
@@ -203,14 +270,13 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   progress(): ReplicaProgress[] {
-    return replicaProgress(this.state, this.nowMs, this.ledSinceMs);
+    return replicaProgress(this.state, this.nowMs, this.#leaderSinceMs);
   }
 
   followerLags(): FollowerLag[] {
-    return followerLags(this.state, this.nowMs, this.ledSinceMs, this.additions);
+    return followerLags(this.state, this.nowMs, this.#leaderSinceMs, this.#additions);
   }
 
-  /** Appends a checked batch, or lets go of a duplicate; `done` is called once, perhaps before this returns. */
   produce(
     batch: Buffer,
     header: BatchHeader,
@@ -218,67 +284,92 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     done: (result: ProduceResult) => void,
   ): void {
     const verdict = this.log.checkSequence(header);
-    // A duplicate needs no room, and deduplication comes before every other refusal (rule 6.9).
-    const refusal = verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length) : undefined;
-    if (verdict === undefined || (refusal !== undefined && refusal !== 'DISK_FULL'))
-      return done({ kind: 'failed', code: refusal ?? 'OVERLOADED', outcome: 'not-written' });
+    // A duplicate needs no space, and deduplication comes before every other check (rule 6.9).
+    const rejection = verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length) : undefined;
+    if (verdict === undefined || (rejection !== undefined && rejection !== 'DISK_FULL'))
+      return done({ kind: 'failed', code: rejection ?? 'OVERLOADED', outcome: 'not-written' });
     this.step({
       kind: 'produce',
-      token: this.#requests.add(verdict.kind === 'duplicate' ? undefined : batch, done),
+      token: this.#requests.add({ batch: verdict.kind === 'duplicate' ? undefined : batch, done }),
       count: header.lastOffsetDelta + 1,
       acks: options.acks,
       deadlineMs: options.deadlineMs,
       nowMs: this.nowMs,
       verdict,
       expectedOffset: options.expectedOffset,
-      isDiskFull: refusal === 'DISK_FULL',
+      isDiskFull: rejection === 'DISK_FULL',
     });
   }
 
-  /** Waits as a write of what ends there would, and as a duplicate of it does: nothing is appended. */
+  /**
+   * Implemented as a duplicate of the last record, which waits for its acks but appends nothing.
+   */
   awaitAcks(
     endOffset: Offset,
     options: Pick<ProduceOptions, 'acks' | 'deadlineMs'>,
     done: (result: ProduceResult) => void,
   ): void {
-    const token = this.#requests.add(undefined, done);
-    this.step(waitFor(endOffset, { token, ...options, nowMs: this.nowMs }));
+    this.step({
+      kind: 'produce',
+      token: this.#requests.add({ batch: undefined, done }),
+      count: 1,
+      acks: options.acks,
+      deadlineMs: options.deadlineMs,
+      nowMs: this.nowMs,
+      verdict: { kind: 'duplicate', baseOffset: offset(Math.max(0, endOffset - 1)), endOffset },
+      expectedOffset: undefined,
+      isDiskFull: false,
+    });
   }
 
-  /** Calls back once, when watermark, role or lease change, or a leader says where its epoch began. Returns how to stop that. */
-  onceChanged(callback: () => void): () => void {
-    (this.#readers ??= new Set()).add(callback);
-    return () => this.#readers?.delete(callback);
+  onceChanged(listener: () => void): () => void {
+    (this.#listeners ??= new Set()).add(listener);
+    return () => this.#listeners?.delete(listener);
   }
 
-  /** The metadata adds replicas, asks this leader to move the lead to a successor, or no longer does. */
-  followMoves(placed: PlacedPartition & MovedPartition): void {
-    this.additions = additionsAt(this, placed);
-    this.#move.follow(this, placed, this.#node);
+  addSubscriber(subscriber: LogSubscriber): void {
+    this.#subscribers = this.#subscribers.concat(subscriber);
   }
 
-  /** Deletes records for good; followers are told with the next watermark. */
+  removeSubscriber(subscriber: LogSubscriber): void {
+    this.#subscribers = this.#subscribers.filter((other) => other !== subscriber);
+  }
+
+  /** Applies the metadata that the core does not see: reassignments and leadership transfers. */
+  applyAssignment(
+    assignment: Pick<CommittedState, 'replicas' | 'isr' | 'adding' | 'removing' | 'successor'>,
+  ): void {
+    const { adding, removing, isr } = assignment;
+    const known = this.#additions;
+    this.#additions = undefined;
+    // Every ISR member tracks additions, since it may lead before the reassignment is over.
+    if (adding.length + removing.length > 0 && isr.includes(this.nodeId)) {
+      // A replica whose addition was cancelled keeps following until it is removed.
+      const cancelled = removing.filter((node) => known?.has(node));
+      const now = { atMs: this.nowMs, logEnd: this.log.endOffset };
+      this.#additions = new Map(
+        [...adding, ...cancelled].map((node) => [node, known?.get(node) ?? now]),
+      );
+    }
+    this.#transfers.update(this, assignment, this.#node.streams);
+  }
+
   async deleteRecords(to: Offset): Promise<Offset> {
-    const pause = this.#pause.before(this.state, this.#node.clock);
+    const pause = this.#deletionPause();
     if (pause !== undefined) await pause;
     const start = await this.log.deleteRecords(to);
-    this.#startMoved();
+    this.#onLogStartMoved();
     return start;
   }
 
-  /** What the topic no longer keeps goes, on every replica and never above the watermark. */
-  async retain(): Promise<void> {
-    if ((await this.log.retain()) > this.state.log.start) this.#startMoved();
+  /** Applies the topic's retention, which never passes the high watermark. */
+  async applyRetention(): Promise<void> {
+    if ((await this.log.applyRetention()) > this.state.log.start) this.#onLogStartMoved();
   }
 
-  #startMoved(): void {
-    this.step({ kind: 'log-start', offset: this.log.startOffset });
-    this.#touchFollowers();
-  }
-
-  takeReplicated(batches: ReplicatedBatches): boolean {
+  appendReplicated(batches: ReplicatedBatches): boolean {
     const { stream, leaderEpoch, baseOffset, watermark } = batches;
-    const run = checkReplicated(batches);
+    const run = validateBatches(batches);
     if (run === undefined) return false;
     this.#replicated = run.batches;
     const { endOffset, epochs } = run;
@@ -287,19 +378,43 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return true;
   }
 
+  /** Returns whether further ticks are needed. */
+  tick(nowMs: number, ableToServeMs: number): boolean {
+    this.step({ kind: 'tick', nowMs, ableToServeMs });
+    this.#isTicking = needsTicks(this.state);
+    return this.#isTicking;
+  }
+
+  onStored(end: Offset, truncations: number): void {
+    this.step({ kind: 'stored', end, truncations });
+  }
+
+  onFailure(failure: LogFailure): void {
+    this.#node.logFailed(this, failure);
+    this.step({ kind: 'log-failed', isDiskFull: failure.code === 'DISK_FULL' });
+  }
+
+  onCorruptFile(): void {
+    this.#onUnhealthy(this);
+  }
+
   step(input: Input): void {
     this.#node.checkLease();
-    if (this.#isStepping) return void (this.#inputs ??= []).push(input);
+    if (this.#isStepping) return void (this.#queuedInputs ??= []).push(input);
     this.#isStepping = true;
     try {
-      for (let next: Input | undefined = input; next !== undefined; next = this.#inputs?.shift()) {
+      for (
+        let next: Input | undefined = input;
+        next !== undefined;
+        next = this.#queuedInputs?.shift()
+      ) {
         const { role } = this.state;
         const wasCovered = isCoveredByLease(this.state);
         const effects: Effect[] = [];
         step(this.state, next, effects);
         for (const effect of effects) this.#run(effect);
         const isSame = role === this.state.role && wasCovered === isCoveredByLease(this.state);
-        if (!isSame || next.kind === 'stream-answered') this.#wakeReaders();
+        if (!isSame || next.kind === 'open-responded') this.#notifyListeners();
       }
     } catch (error) {
       this.#node.fail(error);
@@ -309,13 +424,17 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     this.#afterStep();
   }
 
-  /** What the state asks for that no effect says: a stream while there is none, ticks, and help for its log. */
+  /**
+   * Handles needs that follow from the state rather than from effects: reconnects, repair, ticks.
+   */
   #afterStep(): void {
     const { role } = this.state;
     if (role.kind === 'follower' && role.phase === 'closed')
-      this.#node.streams.want(this, role.leader);
-    if (role.kind === 'stopped' && role.why === 'log-failed') this.troubled();
-    if (!this.isTicked && needsTicks(this.state)) this.#node.wantTicks(this);
+      this.#node.streams.scheduleReopen(this, role.leader);
+    if (role.kind === 'stopped' && role.why === 'log-failed') this.#onUnhealthy(this);
+    if (this.#isTicking || !needsTicks(this.state)) return;
+    this.#isTicking = true;
+    this.#node.requestTicks(this);
   }
 
   #run(effect: Effect): void {
@@ -326,53 +445,64 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       case 'append-replicated':
         return this.#appendReplicated();
       case 'reply':
-        return this.#requests.answer(effect.token, effect.result);
+        return this.#requests.take(effect.token)?.done(effect.result);
       case 'watermark':
-        return this.#watermarkMoved(effect.offset);
+        return this.#onHighWatermark(effect.offset);
       case 'truncate':
-        return this.#cut(this.log.truncate(effect.to, effect.isKeptAside), effect.cuts);
+        return this.#awaitTruncation(
+          this.log.truncate(effect.to, effect.keepCopy),
+          effect.truncations,
+        );
       case 'reset':
-        return this.#cut(this.log.reset(effect.to), effect.cuts);
+        return this.#awaitTruncation(this.log.reset(effect.to), effect.truncations);
       case 'persist-verified-epoch':
         return this.#after(this.log.persistVerifiedEpoch(effect.epoch), () =>
           this.step({ kind: 'verified-epoch-persisted', epoch: effect.epoch }),
         );
       case 'forget-verified-epoch':
         return this.#after(this.log.persistVerifiedEpoch(undefined), () => undefined);
-      case 'answer-open':
-        return streams.answerOpen(this, effect);
+      case 'open-response':
+        return streams.respondToOpen(this, effect);
       case 'close-follower':
         return streams.stopFollower(this, effect.follower, effect.stream);
       case 'open-stream':
         return this.#openStream(effect);
       case 'close-stream':
-        if (this.#followed !== undefined) streams.forget(this, this.#followed);
+        if (this.#streamLeader !== undefined) streams.forget(this, this.#streamLeader);
         return;
       case 'report':
         return streams.report(this, effect);
       case 'propose':
         return controller.propose(this, effect.proposal);
-      case 'answer-promise':
-        return controller.answerPromise(this, effect);
+      case 'election-report':
+        return controller.sendElectionReport(this, effect);
       case 'resign':
         return controller.resign(this, effect.leaderEpoch);
-      case 'hand-over-ready':
-        return controller.handOverReady(this, effect.successor, effect.leaderEpoch);
+      case 'transfer-ready':
+        return controller.transferReady(this, effect.successor, effect.leaderEpoch);
       case 'event':
-        // Records under the epoch are flushed after it, and nothing is acknowledged before them.
-        if (effect.event.event === 'became-leader')
-          this.#after(this.log.beginEpoch(effect.event.leaderEpoch), () => undefined);
+        if (effect.event.event === 'became-leader') this.#beginEpoch(effect.event.leaderEpoch);
         return this.#node.record(this, effect.event);
       case 'halt':
         return;
     }
   }
 
+  #beginEpoch(epoch: LeaderEpoch): void {
+    this.#leaderSinceMs = this.nowMs;
+    // No need to wait: the epoch's records are flushed after it, and acknowledged only then.
+    this.#after(this.log.beginEpoch(epoch), () => undefined);
+  }
+
   #append(effect: AppendProduced): void {
-    const batch = this.#requests.takeBatch(effect.token);
-    stampBatch(batch, 0, effect); // Here alone, whatever the producer wrote there (rule B2.10).
+    const request = this.#requests.get(effect.token);
+    const batch = request?.batch;
+    invariant(request !== undefined && batch !== undefined, 'a request is appended only once');
+    request.batch = undefined;
+    // Only the leader assigns the offset and epoch, whatever the producer sent (rule B2.10).
+    stampBatch(batch, 0, effect);
     this.log.append([batch]);
-    this.#touchFollowers();
+    this.#notifyFollowers();
   }
 
   #appendReplicated(): void {
@@ -381,34 +511,65 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     this.log.append(batches);
   }
 
-  #watermarkMoved(offset: Offset): void {
-    this.log.checkpointWatermark(offset);
-    this.#touchFollowers();
-    this.#wakeReaders();
+  /**
+   * Briefly delays a record deletion for a follower that is behind the log start offset. Continuous
+   * deletions would otherwise keep it out of the ISR forever (rule B3.4).
+   */
+  #deletionPause(): Promise<void> | undefined {
+    const { state, nowMs } = this;
+    const { role } = state;
+    if (role.kind !== 'leader') return undefined;
+    const mayPause = nowMs >= this.#deletionsPausedAtMs + deletionPauseIntervalMs;
+    if (mayPause && isFollowerBehindLogStart(state, role)) this.#deletionsPausedAtMs = nowMs;
+    const remainingMs = this.#deletionsPausedAtMs + joinWindowMs - nowMs;
+    if (remainingMs <= 0) return undefined;
+    return new Promise((resolve, reject) => {
+      this.#node.clock.after(remainingMs, () => {
+        if (state.role === role) resolve();
+        else
+          reject(
+            new HighwaterError(
+              'NOT_LEADER',
+              'the partition leader changed before the records were deleted',
+            ),
+          );
+      });
+    });
   }
 
-  #touchFollowers(): void {
-    if (this.state.role.kind === 'leader') for (const slot of this.feedSlots) slot.touched();
+  #onLogStartMoved(): void {
+    this.step({ kind: 'log-start', offset: this.log.startOffset });
+    this.#notifyFollowers();
   }
 
-  #wakeReaders(): void {
-    const readers = this.#readers;
-    if (readers === undefined) return;
-    this.#readers = undefined;
-    for (const wake of readers) wake();
+  #onHighWatermark(highWatermark: Offset): void {
+    this.log.checkpointWatermark(highWatermark);
+    this.#notifyFollowers();
+    this.#notifyListeners();
+  }
+
+  #notifyFollowers(): void {
+    if (this.isLeader) for (const subscriber of this.#subscribers) subscriber.notify();
+  }
+
+  #notifyListeners(): void {
+    const listeners = this.#listeners;
+    if (listeners === undefined) return;
+    this.#listeners = undefined;
+    for (const wake of listeners) wake();
   }
 
   #openStream(effect: Extract<Effect, { kind: 'open-stream' }>): void {
-    if (this.#followed !== undefined && this.#followed !== effect.leader)
-      this.#node.streams.forget(this, this.#followed);
-    this.#followed = effect.leader;
+    if (this.#streamLeader !== undefined && this.#streamLeader !== effect.leader)
+      this.#node.streams.forget(this, this.#streamLeader);
+    this.#streamLeader = effect.leader;
     this.#node.streams.open(this, effect);
   }
 
-  #cut(done: Promise<void>, cuts: number): void {
+  #awaitTruncation(done: Promise<void>, truncations: number): void {
     this.#after(done, () => {
-      this.#startMoved(); // Where a deletion was ahead of the cut.
-      this.step({ kind: 'truncated', cuts });
+      this.#onLogStartMoved(); // A concurrent record deletion may have moved it.
+      this.step({ kind: 'truncated', truncations });
     });
   }
 

@@ -1,4 +1,4 @@
-/** From the metadata image to what one replica and its log want to know. */
+/** Derives the inputs of a replica and the configuration of its log from the metadata image. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import {
   isLeaving,
@@ -14,12 +14,11 @@ import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
 import type { LogKey } from '../storage/log-key.ts';
 import type { PartitionMetadata, PartitionSettings, ReplicaMetadata } from './core/metadata.ts';
 
-/** The log of a replica that is hosted here. */
 export function toLogKey({ topic, partition }: HostedPartition): LogKey {
   return { topicId: topic.topicId, partition: partition.partition };
 }
 
-/** What is committed about a partition, as the replica's core takes it. */
+/** Converts a partition's committed state to the form that the core takes. */
 export function partitionMetadata(
   image: MetadataImage,
   topic: TopicImage,
@@ -29,58 +28,58 @@ export function partitionMetadata(
     leader: state.leader,
     leaderEpoch: state.leaderEpoch,
     partitionEpoch: state.partitionEpoch,
-    replicas: replicasOf(image, { topic, partition: state }),
+    replicas: sharedReplicas(image, { topic, partition: state }),
     isr: state.isr,
     elr: state.elr,
     semiSyncMembers: state.semiSyncMembers,
     semiSyncReplicas: state.semiSyncReplicas,
     uncleanEpoch: state.uncleanEpoch,
-    settings: settingsOf(topic, state),
+    settings: sharedSettings(topic, state),
   };
 }
 
 /**
- * What thousands of partitions have alike is one object: a lost broker changes all of them in one turn, and every
- * batch asks for both. Of each topic, and of each list of nodes, the last one is remembered.
+ * Equal settings and replica lists are shared between partitions. Losing a broker updates thousands
+ * of partitions in one tick, and both objects are read for every batch.
  */
 const lastSettings = new WeakMap<TopicImage['settings'], PartitionSettings>();
 const lastReplicas = new WeakMap<readonly NodeId[], readonly ReplicaMetadata[]>();
 
-function settingsOf(topic: TopicImage, state: PartitionState): PartitionSettings {
+function sharedSettings(topic: TopicImage, state: PartitionState): PartitionSettings {
   const { settings } = topic;
   const minInsyncReplicas = partitionMinIsr(topic, state);
   const semiSyncReplicas = partitionSemiSyncReplicas(topic, state);
   const last = lastSettings.get(settings);
   if (last?.minInsyncReplicas === minInsyncReplicas && last.semiSyncReplicas === semiSyncReplicas)
     return last;
-  const made = {
+  const built = {
     minInsyncReplicas,
     semiSyncReplicas,
     semiSyncTimeoutMs: settings.semiSyncTimeoutMs,
     semiSyncOnTimeout: settings.semiSyncOnTimeout,
-    lagTimeMaxMs: settings.maxLagTimeMs,
+    maxLagTimeMs: settings.maxLagTimeMs,
     isCompacted: settings.compacts,
   };
-  lastSettings.set(settings, made);
-  return made;
+  lastSettings.set(settings, built);
+  return built;
 }
 
-function replicasOf(image: MetadataImage, hosted: HostedPartition): readonly ReplicaMetadata[] {
+function sharedReplicas(image: MetadataImage, hosted: HostedPartition): readonly ReplicaMetadata[] {
   const { replicas } = hosted.partition;
-  const made = replicas.map((node) => replicaMetadata(image, hosted, node));
+  const built = replicas.map((node) => replicaMetadata(image, hosted, node));
   const last = lastReplicas.get(replicas);
   const isSame = last?.every(
-    ({ brokerEpoch: epoch, isEligible, isLeaving: leaves }, at) =>
-      epoch === made[at]?.brokerEpoch &&
-      isEligible === made[at].isEligible &&
-      leaves === made[at].isLeaving,
+    ({ brokerEpoch: epoch, isEligible, isLeaving: leaves }, index) =>
+      epoch === built[index]?.brokerEpoch &&
+      isEligible === built[index].isEligible &&
+      leaves === built[index].isLeaving,
   );
   if (last !== undefined && isSame === true) return last;
-  lastReplicas.set(replicas, made);
-  return made;
+  lastReplicas.set(replicas, built);
+  return built;
 }
 
-/** A broker that is not registered has no incarnation that could be proposed. */
+/** An unregistered broker gets epoch 0, which matches no incarnation. */
 function replicaMetadata(
   image: MetadataImage,
   hosted: HostedPartition,
@@ -95,19 +94,20 @@ function replicaMetadata(
   };
 }
 
-/** True if replicas have to be told of the brokers anew; not of their storage stamps, which change all the time. */
+/** True if a broker's epoch or serving state changed. Ignores the ever-changing storage stamps. */
 export function brokersDiffer(before: MetadataImage, after: MetadataImage): boolean {
   return after.brokers
     .changesSince(before.brokers)
     .some(
-      ({ key, before: was, after: is }) =>
-        isServing(before, key) !== isServing(after, key) || was?.brokerEpoch !== is?.brokerEpoch,
+      ({ key, before: previous, after: current }) =>
+        isServing(before, key) !== isServing(after, key) ||
+        previous?.brokerEpoch !== current?.brokerEpoch,
     );
 }
 
 const logConfigs = new WeakMap<TopicImage['settings'], LogConfig>();
 
-/** The settings that a topic's logs obey: one object for all of them, which every batch asks. */
+/** Returns the log configuration of a topic, as one object shared by all of its logs. */
 export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
   if (topic === undefined) return defaultLogConfig;
   const config = logConfigs.get(topic.settings) ?? makeLogConfig(topic);

@@ -1,7 +1,8 @@
 /**
- * The log as a replica uses it: the storage's words in the core's words.
+ * Adapts a storage `PartitionLog` to the inputs and effects of the replication core, and tracks the
+ * files in which reads have hit corruption.
  *
- * Progress that was made before a cut says nothing after it, so none is told while a cut is under way.
+ * Flush progress from before a truncation is invalid after it, so none is reported during one.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
@@ -11,12 +12,9 @@ import type { EpochHistory } from '../storage/core/epoch-history.ts';
 import type { LogRead } from '../storage/log/log-reader.ts';
 import type { LogFailure, LogListener, PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogConfig } from '../storage/log-config.ts';
-import { BadFiles, isDamage } from './bad-files.ts';
 import { baseOffsetOf } from './batch-offsets.ts';
 import type { ProducerVerdict } from './core/inputs.ts';
-import { cutExactly } from './exact-cut.ts';
 
-/** A range of offsets to read, and at most how many bytes of it. */
 export interface ReadRange {
   /** At least one batch is returned even if it is larger. */
   readonly maxBytes: number;
@@ -25,54 +23,58 @@ export interface ReadRange {
 }
 
 export interface ReplicaLogListener {
-  stored(end: Offset, cuts: number): void;
-  failed(failure: LogFailure): void;
-  /** A reader has met a bad file. */
-  troubled(): void;
+  onStored(end: Offset, truncations: number): void;
+  onFailure(failure: LogFailure): void;
+  /** A read has hit a corrupt or missing file. */
+  onCorruptFile(): void;
 }
 
-/** Unstored bytes above which the sender is asked to wait. */
+/** Above this many unstored bytes, a follower withholds stream credit from its leader. */
 const backlogBytes = 16 * 1024 * 1024;
 
 export class ReplicaLog implements LogListener {
-  readonly badFiles = new BadFiles(() => this.#listener?.troubled());
-  /** Of a log that was opened with bad bytes in it: what lies behind may be lost. */
-  readonly goodEnd: number;
-  /** The cut that is under way; only read by others. */
-  cutting: Promise<void> | undefined;
-  /** The last commit of `verifiedEpoch`, while that is ahead of the disk; only read by others. */
-  verifying: Promise<void> | undefined;
+  readonly corruptFiles = new CorruptFiles(() => this.#listener?.onCorruptFile());
+  /** The offset of the first corruption known when the log was opened; otherwise Infinity. */
+  readonly intactEnd: number;
+  #truncation: Promise<void> | undefined;
+  #epochWrite: Promise<void> | undefined;
   readonly #log: PartitionLog;
-  #cuts = 0;
-  #beginsAnew = false;
+  #truncations = 0;
+  #isResetting = false;
   #listener: ReplicaLogListener | undefined;
 
   constructor(log: PartitionLog) {
     this.#log = log;
     const { damage } = log;
-    this.goodEnd = damage !== undefined && damage.at < log.logEndOffset ? damage.at : Infinity;
+    this.intactEnd = damage !== undefined && damage.at < log.logEndOffset ? damage.at : Infinity;
   }
 
-  /** Begins to tell one listener what becomes of the log. */
+  /** Sets the only listener and starts delivering log events to it. */
   listen(listener: ReplicaLogListener): void {
     this.#listener = listener;
     this.#log.setListener(this);
   }
 
   onStored(storedEnd: Offset): void {
-    if (this.cutting === undefined) this.#listener?.stored(storedEnd, this.#cuts);
+    if (this.#truncation === undefined) this.#listener?.onStored(storedEnd, this.#truncations);
   }
 
   onFailure(failure: LogFailure): void {
-    if (failure.code === 'DAMAGED_LOG') this.badFiles.note(failure.cause);
-    this.#listener?.failed(failure);
+    if (failure.code === 'DAMAGED_LOG') this.corruptFiles.record(failure.cause);
+    this.#listener?.onFailure(failure);
+  }
+
+  /** Defined while a truncation or a verified-epoch write is in flight. Never rejects. */
+  get pendingChanges(): Promise<unknown> | undefined {
+    if (this.#truncation === undefined && this.#epochWrite === undefined) return undefined;
+    return Promise.allSettled([this.#truncation, this.#epochWrite]);
   }
 
   get startOffset(): Offset {
     return this.#log.logStartOffset;
   }
 
-  /** The end of what was accepted. */
+  /** The log end offset, including appends that have not been written yet. */
   get endOffset(): Offset {
     return this.#log.logEndOffset;
   }
@@ -89,14 +91,15 @@ export class ReplicaLog implements LogListener {
     return this.#log.damage !== undefined;
   }
 
-  /** The epochs that have records, as the core counts them. */
+  /** The leader epoch history. */
   get history(): EpochHistory {
     return this.#log.epochs;
   }
 
   /**
-   * The sender should wait: what was accepted here, or by all logs of this node, is not written yet. What
-   * comes from a leader cannot be refused later without the replica falling out.
+   * True if this log, or the node as a whole, has so much unstored data that the leader should
+   * wait. Backpressure has to come early, because rejecting a replicated append would fail the
+   * replica.
    */
   get isBacklogged(): boolean {
     return this.#isBehind || this.#log.nodeBacklog.isHalfUsed;
@@ -115,62 +118,64 @@ export class ReplicaLog implements LogListener {
     return this.unstoredBytes > backlogBytes;
   }
 
-  /** The topic's settings have changed. */
   configure(config: LogConfig): void {
     this.#log.configure(config);
   }
 
-  /** Why a batch of this size cannot be taken now; definite, since nothing is appended. */
+  /** Returns the error with which an append of this size would be rejected now, if any. */
   checkAppend(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
-    return this.cutting === undefined ? this.#log.checkAppend(bytes) : 'OVERLOADED';
+    return this.#truncation === undefined ? this.#log.checkAppend(bytes) : 'OVERLOADED';
   }
 
-  /** What a leader has sent can be taken; otherwise it is asked for again, once more is stored. */
-  hasRoomFor(bytes: number): boolean {
+  /** False if this many more unstored bytes would exceed a memory limit. */
+  hasCapacityFor(bytes: number): boolean {
     return this.#log.hasCapacityFor(bytes);
   }
 
   /**
-   * What idempotence says of a batch, after every earlier append. Nothing while a cut is asked for: until the
-   * log comes to it, it knows batches that are about to go, and a retry of one would be taken for written.
+   * Runs the idempotence check, or returns undefined if the producer state is unavailable. During a
+   * truncation that state still lists doomed batches, whose retries would pass as duplicates.
    */
   checkSequence(header: BatchHeader): ProducerVerdict | undefined {
     if (header.producerId < 0) return fresh;
-    if (this.cutting !== undefined) return undefined;
+    if (this.#truncation !== undefined) return undefined;
     const verdict = this.#log.checkSequence(header);
     if (verdict === undefined) return undefined;
     if (verdict.kind === 'append') return fresh;
-    if (verdict.kind === 'reject') return { kind: 'refused', code: verdict.code };
+    if (verdict.kind === 'reject') return { kind: 'rejected', code: verdict.code };
     const { baseOffset, lastOffset } = verdict.batch;
     return { kind: 'duplicate', baseOffset: offset(baseOffset), endOffset: offset(lastOffset + 1) };
   }
 
-  /** Takes whole batches that continue the log, one a buffer. They were checked and there is room. */
+  /** Appends validated batches, one per buffer. If the log rejects them, the replica fails. */
   append(batches: readonly Buffer[]): void {
     const result = this.#log.append(batches);
     if (result.kind === 'accepted') return;
-    const cause = new HighwaterError(result.code, 'an append that had been promised was refused');
+    const cause = new HighwaterError(
+      result.code,
+      'the log rejected a batch that replication had already accepted',
+    );
     this.#fail(result.code === 'DISK_FULL' ? 'DISK_FULL' : 'STORAGE_ERROR', cause);
   }
 
-  /** Durable before anything that is appended under it is (rule B1.9). */
+  /** Records a new leader epoch. It becomes durable before any record in it does (rule B1.9). */
   beginEpoch(epoch: LeaderEpoch): Promise<void> {
     return this.#log.beginEpoch(epoch);
   }
 
-  /** Batches from the one that holds `from`: at once from memory, else from the files, checked. */
+  /** Reads whole batches, starting with the one that contains `from`. Synchronous if cached. */
   read(from: Offset, range: ReadRange): readonly Buffer[] | Promise<readonly Buffer[]> {
     const found = this.borrow(from, range);
     return found instanceof Promise ? found.then((read) => read.buffers) : found.buffers;
   }
 
-  /** The same for a reader that can tell when nothing refers to the batches any more. */
+  /** Like `read`, for callers that release the result so that its buffers can be reused. */
   borrow(from: Offset, { maxBytes: bytesMax, below }: ReadRange): LogRead | Promise<LogRead> {
     try {
       const found = this.#log.read({ from, maxBytes: bytesMax, upTo: below });
-      return found instanceof Promise ? found.catch(this.badFiles.pass) : found;
+      return found instanceof Promise ? found.catch(this.corruptFiles.rethrow) : found;
     } catch (error) {
-      // Retention may pass a reader between its decision and its read.
+      // Retention may have deleted the offset since the read was decided.
       return Promise.reject(HighwaterError.from(error));
     }
   }
@@ -179,7 +184,7 @@ export class ReplicaLog implements LogListener {
     return this.#log.isInMemory(from);
   }
 
-  /** The base of the batch that holds an offset, which may lie below the start of the log. */
+  /** The base offset of the batch that contains `at`. It may lie below the log start offset. */
   async baseOf(at: Offset): Promise<Offset> {
     if (at >= this.endOffset) return at;
     const read = await this.borrow(at, { maxBytes: 1, below: this.endOffset });
@@ -188,20 +193,20 @@ export class ReplicaLog implements LogListener {
     return base < at ? base : at;
   }
 
-  /** Bytes of the written batches that hold these offsets. */
+  /** The size of the written batches that cover this offset range. */
   bytesBetween(from: Offset, to: Offset): Promise<number> {
     return this.#log.bytesBetween(from, to);
   }
 
   /**
-   * Where reading from a timestamp begins: the batch that holds the first record of it or later, if
-   * that lies below an offset. Records are not decoded here; readers skip what is older inside it.
+   * Finds the first batch below `below` that has a record at or after `timestamp`. Records are not
+   * decoded here; readers skip the older ones in that batch.
    */
   async findTimestamp(
     timestamp: number,
     below: Offset,
   ): Promise<{ readonly offset: Offset; readonly timestamp: number } | undefined> {
-    const found = await this.#log.findTimestamp(timestamp).catch(this.badFiles.pass);
+    const found = await this.#log.findTimestamp(timestamp).catch(this.corruptFiles.rethrow);
     if (found === undefined || found.baseOffset >= below) return undefined;
     return {
       offset: offset(Math.max(found.baseOffset, this.startOffset)),
@@ -209,83 +214,155 @@ export class ReplicaLog implements LogListener {
     };
   }
 
-  truncate(to: Offset, isKeptAside: boolean): Promise<void> {
-    return this.#cut(async () => {
-      const end = await cutExactly(this.#log, to, isKeptAside);
-      if (end === undefined) return;
-      // The leader named a place inside a batch. The log is shorter than the core believes: both begin anew.
-      const cause = new HighwaterError('DAMAGED_LOG', `The cut at ${to} fell to offset ${end}.`);
-      this.#fail('DAMAGED_LOG', cause);
+  truncate(to: Offset, keepCopy: boolean): Promise<void> {
+    return this.#runTruncation(async () => {
+      const removesAll = to === this.startOffset;
+      // Storage truncates only at batch boundaries.
+      const end = await this.#log.truncateTo(to, { keepCopy });
+      if (end === to) return;
+      if (end < to && !removesAll) {
+        // The log is now shorter than the core believes, so fail the replica to have it reopened.
+        const message = `truncation offset ${to} is inside a batch; the log now ends at ${end}`;
+        return this.#fail('DAMAGED_LOG', new HighwaterError('DAMAGED_LOG', message));
+      }
+      // Either the log started inside a batch, or a concurrent deletion passed `to`. Nothing is left
+      // to keep. A log that was closed in the meantime is left as if the process had crashed here.
+      if (this.#log.checkAppend(0) !== 'CLOSED') await this.#log.resetTo(to);
     });
   }
 
   async reset(to: Offset): Promise<void> {
-    this.#beginsAnew = true;
-    await this.#cut(() => this.#log.resetTo(to));
-    this.#beginsAnew = false;
+    this.#isResetting = true;
+    await this.#runTruncation(() => this.#log.resetTo(to));
+    this.#isResetting = false;
   }
 
   persistVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
     const commit = this.#log.setVerifiedEpoch(epoch).finally(() => {
-      if (this.verifying === commit) this.verifying = undefined;
+      if (this.#epochWrite === commit) this.#epochWrite = undefined;
     });
-    this.verifying = commit;
+    this.#epochWrite = commit;
     return commit;
   }
 
   /**
-   * Remembered lazily: a crash may lose it. That of a log that begins anew comes with its new start: beside the
-   * old records it would say that all of them are committed. One behind the end came with refused batches.
+   * Checkpoints the high watermark lazily, so a crash may lose it. Skipped during a reset, where it
+   * would mark all the old records as committed, and beyond the log end, after a rejected append.
    */
   checkpointWatermark(to: Offset): void {
-    if (!this.#beginsAnew && to <= this.endOffset) this.#log.setHighWatermark(to);
+    if (!this.#isResetting && to <= this.endOffset) this.#log.setHighWatermark(to);
   }
 
-  /** Records below are gone when it resolves; to the new start. Not above the watermark. */
+  /** Deletes the records below `to`, at most the high watermark. Resolves to the new log start. */
   deleteRecords(to: Offset): Promise<Offset> {
-    return this.#log.deleteRecords(to).catch(this.badFiles.pass);
+    return this.#log.deleteRecords(to).catch(this.corruptFiles.rethrow);
   }
 
   /** Applies the topic's retention; resolves to the log start. */
-  retain(): Promise<Offset> {
+  applyRetention(): Promise<Offset> {
     return this.#log.applyRetention();
   }
 
-  /** Bytes from an offset on are bad; durable when it resolves. */
+  /** Durably marks the log as damaged from this offset on. */
   markDamage(at: Offset): Promise<void> {
     return this.#log.markDamage(at);
   }
 
-  /** Replication has refilled what was damaged. */
+  /** Removes the damage marker once replication has refilled the log. */
   clearDamage(): Promise<void> {
     return this.#log.clearDamage();
   }
 
-  async #cut(cut: () => Promise<void>): Promise<void> {
-    this.#cuts++;
-    this.cutting = cut();
+  async #runTruncation(operation: () => Promise<void>): Promise<void> {
+    this.#truncations++;
+    this.#truncation = operation();
     try {
-      await this.cutting;
+      await this.#truncation;
     } catch (caught) {
-      // The log was deleted or set aside before the cut had opened it, and the replica has ended.
+      // The log was deleted or quarantined before the truncation began, and the replica has
+      // stopped.
       if (HighwaterError.from(caught).code === 'UNKNOWN_PARTITION') return;
       const isFull = caught instanceof FileSystemError && caught.isFull;
-      if (!isFull && !isDamage(caught)) throw caught;
-      // What would be kept aside finds no room, or bytes before the cut are lost: the log is as it was, and is
-      // cut once there is room, or the damage was found.
-      this.cutting = undefined;
+      if (!isFull && !isCorruption(caught)) throw caught;
+      // There is no space for the copy, or the part to keep is corrupt. The log is unchanged, and
+      // is truncated again once the replica has been reopened.
+      this.#truncation = undefined;
       if (isFull) this.#fail('DISK_FULL', caught);
-      else this.#fail('DAMAGED_LOG', this.badFiles.note(caught));
+      else this.#fail('DAMAGED_LOG', this.corruptFiles.record(caught));
       return;
     }
-    this.cutting = undefined;
-    // A cut flushes what it leaves, which may have been stored never before.
-    this.#listener?.stored(this.#log.storedEnd, this.#cuts);
+    this.#truncation = undefined;
+    // A truncation flushes the remaining records, which may not have been stored before.
+    this.#listener?.onStored(this.#log.storedEnd, this.#truncations);
   }
 
   #fail(code: LogFailure['code'], cause: unknown): void {
-    this.#listener?.failed({ code, logEndOffset: this.endOffset, cause });
+    this.#listener?.onFailure({ code, logEndOffset: this.endOffset, cause });
   }
 }
 
 const fresh: ProducerVerdict = { kind: 'fresh' };
+
+/**
+ * The files of a log in which reads have hit corruption, queued for a prompt scrub. Readers retry
+ * constantly, so each file is queued only once unless the scrub finds nothing.
+ */
+class CorruptFiles {
+  readonly #seen = new Set<string>();
+  readonly #queue: string[] = [];
+  readonly #onNew: () => void;
+
+  constructor(onNew: () => void) {
+    this.#onNew = onNew;
+  }
+
+  get hasQueued(): boolean {
+    return this.#queue.length > 0;
+  }
+
+  take(): string | undefined {
+    return this.#queue.pop();
+  }
+
+  /** The scrub found nothing, as can happen in an active segment. Allows the file to queue again. */
+  forget(path: string): void {
+    this.#seen.delete(path);
+  }
+
+  /** Requeues a file that could not be scrubbed or repaired. A stopped replica would not reread it. */
+  requeue(path: string): void {
+    if (!this.#queue.includes(path)) this.#queue.push(path);
+    this.#onNew();
+  }
+
+  /** A rejection handler that records the error and rethrows it. */
+  readonly rethrow = (caught: unknown): never => {
+    throw this.record(caught);
+  };
+
+  /** Queues the file if the error indicates corruption. Returns the normalized error. */
+  record(caught: unknown): HighwaterError {
+    const error = normalizeError(caught);
+    // A missing file may just have been truncated or deleted. The scrub will decide.
+    const isMissing = caught instanceof FileSystemError && caught.isMissing;
+    const path = isMissing ? caught.path : String(error.facts['path']);
+    if ((isMissing || error.code === 'DAMAGED_LOG') && !this.#seen.has(path)) {
+      this.#seen.add(path);
+      this.#queue.push(path);
+      this.#onNew();
+    }
+    return error;
+  }
+}
+
+function isCorruption(caught: unknown): boolean {
+  return normalizeError(caught).code === 'DAMAGED_LOG';
+}
+
+/** Maps unreadable-disk errors to DAMAGED_LOG, including those from merely opening a file. */
+function normalizeError(caught: unknown): HighwaterError {
+  if (!(caught instanceof FileSystemError) || !caught.isUnreadable)
+    return HighwaterError.from(caught);
+  const { message, path } = caught;
+  return new HighwaterError('DAMAGED_LOG', message, { cause: caught, facts: { path } });
+}

@@ -1,10 +1,12 @@
 /**
- * The replicas that this broker hosts, kept equal to the metadata image.
+ * Owns the replicas on this broker and keeps them in line with the metadata image.
  *
- * Committed facts reach a replica that is open in the same turn, since applying "no leader" is a promise
- * (rule 6.5). Logs are made and removed behind that, one change after the other. A log is deleted only when
- * the image shows that its topic was deleted or its replica moved away while this broker watched; what an
- * earlier process left and is not known, or was forgotten with a lost quorum, is set aside (rule 6.14).
+ * Open replicas receive new metadata synchronously, because applying "no leader" must fence the old
+ * leader at once (rule 6.5). Logs are created and removed asynchronously, in metadata order.
+ *
+ * A log is deleted only if this process saw its topic deleted or its replica reassigned. Unknown
+ * logs from an earlier process, and logs forgotten by a recovered quorum, are quarantined (rule
+ * 6.14).
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import {
@@ -17,28 +19,26 @@ import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
-import { BrokerNews, type BrokerNewsOptions } from '../partitions/broker-news.ts';
-import { CutEnds } from '../partitions/cut-ends.ts';
-import { FormerReplicas } from '../partitions/former-replicas.ts';
-import { LeavingLogs } from '../partitions/leaving-logs.ts';
-import { openReplica, type ReplicaHost } from '../partitions/open-replica.ts';
-import { ReplicaRepair, repairedReplica } from '../partitions/replica-repair.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
-import type { PartitionDriver } from './partition-driver.ts';
+import { FormerReplicas } from './former-replicas.ts';
+import { LeaderRefresher, type LeaderRefresherOptions } from './leader/leader-refresher.ts';
+import { hasRepairSource, LogMaintenance } from './log-maintenance.ts';
+import { LogProvisioner } from './log-provisioner.ts';
+import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
 import {
   brokersDiffer,
   partitionMetadata,
   toLogKey,
   topicLogConfig,
 } from './partition-metadata.ts';
+import { RepairTracker, ReplicaRepair, repairTarget } from './replica-repair.ts';
 
 export interface ReplicaManagerOptions
   extends ReplicaHost,
-    Pick<BrokerNewsOptions, 'refreshBatchSize'> {
+    Pick<LeaderRefresherOptions, 'refreshBatchSize'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
 }
@@ -47,33 +47,35 @@ export class ReplicaManager {
   readonly #options: ReplicaManagerOptions;
   readonly #drivers = new Map<string, PartitionDriver>();
   #image: MetadataImage | undefined;
-  /** What the image lacks of the one before it was not taken away, but forgotten. */
-  #hasForgotten = false;
+  /** True if the last image came from a recovered quorum, so what it lacks was not deleted. */
+  #isAfterQuorumLoss = false;
   readonly maintenance: LogMaintenance;
   readonly #repair: ReplicaRepair;
-  readonly #cutEnds: CutEnds;
+  readonly #repairTracker: RepairTracker;
   readonly #former: FormerReplicas;
-  readonly #leaving: LeavingLogs;
-  readonly #news: BrokerNews;
-  /** Makes and removes logs, in the order of the changes that ask for it. */
+  readonly #provisioner: LogProvisioner;
+  readonly #refresher: LeaderRefresher;
+  /** The tail of the serial queue of tasks that open, repair and remove logs. */
   #work: Promise<void> = Promise.resolve();
+  readonly #onUnhealthy = (driver: PartitionDriver): void => this.maintenance.markUnhealthy(driver);
 
   constructor(options: ReplicaManagerOptions) {
     this.#options = options;
     this.#repair = new ReplicaRepair(options.nodeId);
-    this.#cutEnds = new CutEnds(options.logs, options.node.clock, (one) => this.#tellAgain(one));
+    this.#repairTracker = new RepairTracker(options.logs, options.node.clock, (replica) =>
+      this.#refresh(replica),
+    );
     const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys));
     this.#former = new FormerReplicas(open);
-    this.#leaving = new LeavingLogs(options, open);
-    this.#news = new BrokerNews(options, (driver) => this.#tellAgain(driver));
+    this.#provisioner = new LogProvisioner(options, open);
+    this.#refresher = new LeaderRefresher(options, (driver) => this.#refresh(driver));
     this.maintenance = new LogMaintenance({
       logs: options.logs,
       clock: options.node.clock,
       logger: options.logger,
       hosted: this,
-      troubled: options.node.troubled,
-      onDamage: (driver, damage) => this.#enqueue(() => this.#damaged(driver, damage)),
-      onRoom: (driver) => this.#enqueue(() => this.#reopen(driver)),
+      onDamage: (driver, damage) => this.#enqueue(() => this.#onCorruption(driver, damage)),
+      onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });
   }
 
@@ -85,150 +87,155 @@ export class ReplicaManager {
     return this.#drivers.values();
   }
 
-  /** The image at or after this broker's registration: what the start has left is sorted out. */
+  /** Opens the assigned replicas. `image` must contain this broker's registration. */
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
     this.#former.addEarlierProcess(image, this.#options.nodeId);
-    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), toLogKey);
-    const sorted = this.#leaving.sortOut(wanted, () => this.#image === undefined);
-    const opened = sorted.then(() => this.#open(wanted));
-    // A stop waits for this as for other work: the logs are closed behind it.
+    const assigned = Array.from(partitionsOn(image, this.#options.nodeId), toLogKey);
+    const quarantined = this.#provisioner.quarantineUnassigned(
+      assigned,
+      () => this.#image === undefined,
+    );
+    const opened = quarantined.then(() => this.#open(assigned));
+    // Shutdown must wait for this like any other task before it closes the logs.
     this.#work = opened.catch(() => undefined);
     await opened;
     await this.settled();
-    // What it has missed may wake thousands of logs. Let in before that is over, it would keep every write waiting.
+    // Catching up may load thousands of idle logs. Joining ISRs before that would stall writes.
     await this.#options.logs.whenLoadQueueDrained();
     this.maintenance.start();
   }
 
-  /** Brings everything hosted here up to the next image. */
+  /** Applies the next metadata image to the local replicas. */
   apply(image: MetadataImage): void {
     const before = this.#image;
     if (before === undefined) return;
     this.#image = image;
-    this.#hasForgotten = spansQuorumRecovery(before, image);
+    this.#isAfterQuorumLoss = spansQuorumRecovery(before, image);
     const added: LogKey[] = [];
-    for (const { before: was, after: topic } of image.topics.changesSince(before.topics)) {
+    for (const { before: previous, after: topic } of image.topics.changesSince(before.topics)) {
       if (topic !== undefined) {
-        if (was?.config !== topic.config) this.#configure(topic);
-        this.#applyTopic(was, topic, added);
-      } else if (was !== undefined) this.#dropTopic(was);
+        if (previous?.config !== topic.config) this.#configure(topic);
+        this.#applyTopic(previous, topic, added);
+      } else if (previous !== undefined) this.#dropTopic(previous);
     }
-    if (brokersDiffer(before, image)) this.#news.changed(this.replicas());
+    if (brokersDiffer(before, image)) this.#refresher.onBrokersChanged(this.replicas());
     if (added.length > 0) this.#enqueue(() => this.#open(added));
   }
 
-  /** The lease was granted or has run out. */
+  /** Notifies every replica that the broker lease was granted or has expired. */
   leaseChanged(isHeld: boolean): void {
     for (const driver of this.#drivers.values()) driver.step({ kind: 'lease', isHeld });
   }
 
-  /** Resolves when what the last image asked for has been made. */
+  /** Resolves when all currently queued tasks have finished. */
   settled(): Promise<void> {
     return this.#work;
   }
 
   stop(): void {
     this.maintenance.stop();
-    // The logs are closed next, and nobody would stop a replica that is opened from here on.
+    // Prevents queued tasks from opening replicas that would never be stopped.
     this.#image = undefined;
     for (const driver of this.#drivers.values()) driver.step({ kind: 'stop' });
   }
 
-  #applyTopic(was: TopicImage | undefined, topic: TopicImage, added: LogKey[]): void {
+  #applyTopic(previous: TopicImage | undefined, topic: TopicImage, added: LogKey[]): void {
     const { nodeId } = this.#options;
     const { topicId } = topic;
-    const gone: LogKey[] = [];
+    const removed: LogKey[] = [];
     const changes =
-      was === undefined
+      previous === undefined
         ? topic.partitions.values().map((after) => ({ before: undefined, after }))
-        : topic.partitions.changesSince(was.partitions);
+        : topic.partitions.changesSince(previous.partitions);
     for (const { before, after: partition } of changes) {
-      // It was moved away, or a lost quorum has forgotten that the partition was added.
+      // The replica was reassigned, or a recovered quorum has forgotten the partition.
       if (partition?.replicas.includes(nodeId) !== true) {
-        // Its log may be there without a driver, while it waits to be repaired.
-        if (before?.replicas.includes(nodeId)) gone.push({ topicId, partition: before.partition });
+        // Its log can exist without a driver, while it waits for repair.
+        if (before?.replicas.includes(nodeId))
+          removed.push({ topicId, partition: before.partition });
         continue;
       }
       const key = { topicId, partition: partition.partition };
       const driver = this.find(topicId, key.partition);
       if (driver === undefined) added.push(key);
       else {
-        if (this.#mustLeave(driver, { topic, partition })) {
-          this.#takeOut(driver);
+        if (this.#needsRepair(driver, { topic, partition })) {
+          this.#close(driver);
           added.push(key);
         }
-        this.#tell(driver, topic, partition); // Also one that leaves: it resigns if it was elected.
+        // Update even a replica that was just closed: it must resign if it was elected.
+        this.#applyMetadata(driver, topic, partition);
       }
     }
-    this.#drop(gone);
+    this.#drop(removed);
   }
 
-  #tell(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): void {
+  #applyMetadata(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): void {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
-    driver.followMoves(partition);
-    this.#repair.told(driver, { topic, partition });
-    if (this.#cutEnds.awaits(driver)) return;
-    if (!this.#repair.isWhole(driver, partition) || !driver.log.isDamaged) return;
-    // The mark goes at once: the next change must not find a healthy replica with it.
+    driver.applyAssignment(partition);
+    this.#repair.onMetadata(driver, { topic, partition });
+    if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
+    if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;
+    // The marker is cleared in memory at once, so the next image does not trigger another repair.
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
   }
 
-  /** It is copied anew, or has bad bytes and was hosted only as long as nobody led. */
-  #mustLeave(driver: PartitionDriver, hosted: HostedPartition): boolean {
+  /** True if the replica must be closed so that its log can be repaired. */
+  #needsRepair(driver: PartitionDriver, hosted: HostedPartition): boolean {
     if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return false;
     const log = this.#options.logs.get(driver);
-    return log !== undefined && this.#repair.judge(repairedReplica(log, hosted)) !== 'host';
+    return log !== undefined && this.#repair.decide(repairTarget(log, hosted)) !== 'open';
   }
 
-  /** The replica takes no part until it is opened again. */
-  #takeOut(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
+  #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
     driver.step({ kind });
     this.#former.add(driver);
     this.#drivers.delete(logName(driver));
   }
 
-  /** Bad bytes were found. Where nobody else has the records, serving what is good is the best there is. */
-  async #damaged(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
+  /** Starts a repair. Without another in-sync replica, keeps serving the intact records instead. */
+  async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
     const { topicId, partition } = driver;
-    const hasOthers = mayOthersHaveIt(driver);
+    const hasOthers = hasRepairSource(driver);
     this.#options.logger.error(
       'log-damaged',
       hasOthers
-        ? 'A log has bad bytes; what they held is copied from another replica.'
-        : 'A log has bad bytes, and no other replica is in sync: it is served as far as it is good.',
+        ? 'Found corruption in a log; the affected records will be copied from another replica.'
+        : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
       { topicId, partition, ...damage },
     );
-    if (!hasOthers) return driver.log.badFiles.putBack(damage.path);
+    if (!hasOthers) return driver.log.corruptFiles.requeue(damage.path);
     if (this.find(topicId, partition) !== driver) return;
-    this.#repair.forget({ key: driver }); // First: the end of a refill would take the mark away.
+    // Do this first, or the end of an earlier refill could clear the new marker.
+    this.#repair.forget({ key: driver });
     await driver.log.markDamage(damage.at);
-    await this.#openAgain(driver);
+    await this.#replace(driver);
   }
 
-  /** The disk was full and has room. */
+  /** Reopens a replica whose log had failed, typically on a full disk. */
   async #reopen(driver: PartitionDriver): Promise<void> {
     const { topicId, partition } = driver;
     const log = this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     await log.flush().catch(() => undefined);
-    // What it has accepted may not be on the disk yet; the next look may find it there.
+    // Some accepted batches are still not stored. The next health check tries again.
     if (log.storedEnd !== log.logEndOffset) return;
-    await this.#openAgain(driver);
+    await this.#replace(driver);
     const fields = { topicId, partition, logEndOffset: log.logEndOffset };
-    this.#options.logger.info('log-reopened', 'A log that had no room takes part again.', fields);
+    this.#options.logger.info('log-reopened', 'Reopened a replica whose log had failed.', fields);
   }
 
-  async #openAgain(driver: PartitionDriver): Promise<void> {
-    this.#takeOut(driver);
+  async #replace(driver: PartitionDriver): Promise<void> {
+    this.#close(driver);
     await this.#open([{ topicId: driver.topicId, partition: driver.partition }]);
   }
 
-  /** It may have left since, and another have its place. */
-  #tellAgain(driver: PartitionDriver): void {
-    const present = this.#drivers.get(logName(driver)) === driver && this.#present(driver);
-    if (present) this.#tell(driver, present.topic, present.partition);
+  /** Reapplies the current metadata, unless the replica has been closed or replaced. */
+  #refresh(driver: PartitionDriver): void {
+    const assignment = this.#drivers.get(logName(driver)) === driver && this.#assignment(driver);
+    if (assignment) this.#applyMetadata(driver, assignment.topic, assignment.partition);
   }
 
   #configure(topic: TopicImage): void {
@@ -236,65 +243,70 @@ export class ReplicaManager {
       const driver = this.find(topic.topicId, partition.partition);
       if (driver === undefined) continue;
       driver.log.configure(topicLogConfig(topic));
-      this.maintenance.retainSoon(driver);
-      this.#tell(driver, topic, partition);
+      this.maintenance.scheduleRetention(driver);
+      this.#applyMetadata(driver, topic, partition);
     }
   }
 
   #dropTopic({ topicId, partitions }: TopicImage): void {
-    const own = partitions.values().filter((one) => one.replicas.includes(this.#options.nodeId));
-    this.#drop(own.map(({ partition }) => ({ topicId, partition })));
+    const local = partitions
+      .values()
+      .filter((replica) => replica.replicas.includes(this.#options.nodeId));
+    this.#drop(local.map(({ partition }) => ({ topicId, partition })));
   }
 
-  /** The replicas are not to be here any more: their logs go, those too that nobody has opened. */
+  /** Closes replicas that are no longer assigned here and removes their logs, open or not. */
   #drop(keys: readonly LogKey[]): void {
     if (keys.length === 0) return;
     for (const key of keys) {
       this.#repair.forget({ key });
       const driver = this.find(key.topicId, key.partition);
-      if (driver !== undefined) this.#takeOut(driver, 'stop');
+      if (driver !== undefined) this.#close(driver, 'stop');
       this.#former.forget(key);
     }
-    this.#enqueue(this.#leaving.add(keys, this.#hasForgotten));
+    this.#enqueue(
+      this.#provisioner.planRemoval(keys, this.#isAfterQuorumLoss ? 'quarantine' : 'delete'),
+    );
   }
 
-  /** Those of them that are to be here by then; logs that are missing are made. */
+  /** Opens those replicas that are still assigned here, creating or repairing logs as needed. */
   async #open(keys: readonly LogKey[]): Promise<void> {
     const { logs } = this.#options;
-    const missing = keys.filter((key) => this.#present(key) && logs.get(key) === undefined);
-    if (missing.length > 0) await this.#leaving.make(missing);
+    const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
+    if (missing.length > 0) await this.#provisioner.create(missing);
     for await (const key of inSlices(keys, this.#options.node.clock)) {
-      const present = this.#present(key);
-      const log = present && logs.get(key);
-      if (log === undefined || present === undefined || this.#former.isChanging(key)) continue;
+      const assignment = this.#assignment(key);
+      const log = assignment && logs.get(key);
+      if (log === undefined || assignment === undefined || this.#former.isChanging(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
-      const replica = repairedReplica(log, present);
-      const verdict = this.#repair.judge(replica);
+      const replica = repairTarget(log, assignment);
+      const verdict = this.#repair.decide(replica);
       if (verdict === 'wait') continue;
-      if (verdict === 'cut') {
-        this.#cutEnds.note(log);
-        await this.#repair.cut(replica);
+      if (verdict === 'truncate') {
+        this.#repairTracker.beforeTruncation(log);
+        await this.#repair.truncate(replica);
       }
-      const now = verdict === 'cut' ? this.#present(key) : present;
-      if (now !== undefined) this.#host(log, now);
+      const latest = verdict === 'truncate' ? this.#assignment(key) : assignment;
+      if (latest !== undefined) this.#createDriver(log, latest);
     }
   }
 
-  /** The replica as it is committed at this moment; undefined if it is not, or no more, to be here. */
-  #present(key: LogKey): HostedPartition | undefined {
+  /** The partition's current metadata, if it is assigned here and no old log is being removed. */
+  #assignment(key: LogKey): HostedPartition | undefined {
     const topic = this.#image?.topics.get(key.topicId);
     const partition = topic?.partitions.get(key.partition);
     const isHere = partition?.replicas.includes(this.#options.nodeId) === true;
-    if (topic === undefined || !isHere || this.#leaving.has(key)) return undefined;
+    if (topic === undefined || !isHere || this.#provisioner.isRemoving(key)) return undefined;
     return { topic, partition };
   }
 
-  #host(log: PartitionLog, { topic, partition }: HostedPartition): void {
+  #createDriver(log: PartitionLog, { topic, partition }: HostedPartition): void {
     log.configure(topicLogConfig(topic));
-    this.#repair.hosted(repairedReplica(log, { topic, partition }));
-    const driver = openReplica(this.#options, log, partition, this.#former.takePast(log.key));
+    this.#repair.onOpened(repairTarget(log, { topic, partition }));
+    const inherited = this.#former.takeInherited(log.key);
+    const driver = new PartitionDriver(this.#options, log, partition, inherited, this.#onUnhealthy);
     this.#drivers.set(logName(log.key), driver);
-    this.#tell(driver, topic, partition);
+    this.#applyMetadata(driver, topic, partition);
   }
 
   #enqueue(work: () => Promise<unknown>): void {

@@ -1,42 +1,40 @@
 /**
- * What the replicas of one node share: streams to other nodes, the way to the controllers, ticks, and
- * what their events are told as. Ticks go only to replicas that asked for them, so idle partitions
+ * The services that all replicas of a broker share: replication streams, the controller channel,
+ * the tick timer and event logging. Only replicas that ask for ticks get them, so idle partitions
  * cost nothing.
  */
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
+import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import type { LogFailure } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
-import type { PartitionEvent } from './core/events.ts';
-import { needsTicks } from './core/leader.ts';
-import type { PartitionDriver } from './partition-driver.ts';
-import { ReplicaNews } from './replica-news.ts';
-import type { ReplicaNode } from './replica-node.ts';
+import type { PartitionEvent } from './core/effects.ts';
+import type { PartitionDriver, ReplicaNode } from './partition-driver.ts';
 
 export interface ReplicaRuntimeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly streams: ReplicaNode['streams'];
   readonly controller: Omit<ControllerChannel, 'activeChanged'>;
-  /** Whoever searches a log knows a topic by its name. */
+  /** Resolves a topic ID for log messages. */
   topicName(topicId: TopicId): string | undefined;
   checkLease(): void;
   onFailure(error: unknown): void;
 }
 
 const tickMs = 25;
-/** With very many replicas a tick takes long: the next one waits so many times as long, up to a bound. */
-const restShare = 4;
-const tickMsMax = 200;
+/** Ticking many replicas is slow. The next tick waits this multiple of the last one's duration. */
+const pauseFactor = 4;
+const maxTickMs = 200;
 
 export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicaNode['streams'];
   readonly controller: Omit<ControllerChannel, 'activeChanged'>;
-  readonly troubled = new Set<PartitionDriver>();
   readonly #options: ReplicaRuntimeOptions;
-  readonly #news: ReplicaNews;
+  /** Rate-limited because one incident can affect thousands of partitions. */
+  readonly #eventLogger: RateLimitedLogger;
   readonly #ticking = new Set<PartitionDriver>();
   #lastTickMs = 0;
   #waitMs = tickMs;
@@ -45,38 +43,43 @@ export class ReplicaRuntime implements ReplicaNode {
   constructor(options: ReplicaRuntimeOptions) {
     this.#options = options;
     this.clock = options.clock;
-    this.#news = new ReplicaNews(options.clock, options.logger);
+    this.#eventLogger = new RateLimitedLogger(options.logger, options.clock, {
+      windowMs: 1_000,
+      burst: 10,
+      overflow: 'summarize',
+    });
     this.streams = options.streams;
     this.controller = options.controller;
   }
 
-  /** The replicas have stopped. */
+  /** Call this after the replicas have stopped. */
   close(): void {
-    this.#news.close();
+    this.#eventLogger.close();
     this.streams.close();
     this.controller.close();
   }
 
   record(replica: PartitionDriver, event: PartitionEvent): void {
     const { event: name, ...evidence } = event;
-    const fields = { ...this.#placeOf(replica), ...evidence };
-    if (name === 'became-leader') replica.ledSinceMs = this.clock.now();
-    if (name === 'halted')
-      this.#options.logger.error(name, 'A replica stopped rather than break a rule.', fields);
-    else this.#news.tell(name, sentences[name], fields);
+    const fields = { ...this.#logFields(replica), ...evidence };
+    const message = eventMessages[name];
+    const isDataLoss = name === 'committed-records-truncated' || name === 'log-discarded';
+    if (name === 'halted') this.#options.logger.error(name, message, fields);
+    else if (isDataLoss) this.#eventLogger.warn(name, message, fields);
+    else this.#eventLogger.info(name, message, fields);
   }
 
   logFailed(replica: PartitionDriver, failure: LogFailure): void {
     const { code, logEndOffset, cause } = failure;
-    const facts = { ...this.#placeOf(replica), code, logEndOffset };
-    // A full disk is told for each partition: where in the code that was noticed explains nothing.
+    const fields = { ...this.#logFields(replica), code, logEndOffset };
+    // A full disk is logged for every partition, and its stack trace would explain nothing.
     const isFull = code === 'DISK_FULL';
     this.#options.logger.error(
       'log-failed',
       isFull
-        ? 'The disk is full: the replica takes no part until there is room.'
-        : 'The log of a replica failed; it takes no part. Unless it comes back by itself, a restart of this node repairs it.',
-      isFull ? facts : { ...facts, error: cause },
+        ? 'The disk is full. The replica is offline until space is freed.'
+        : 'The log failed and the replica is offline. If it does not recover by itself, restart this node to repair it.',
+      isFull ? fields : { ...fields, error: cause },
     );
   }
 
@@ -88,60 +91,60 @@ export class ReplicaRuntime implements ReplicaNode {
     this.#options.onFailure(error);
   }
 
-  wantTicks(replica: PartitionDriver): void {
-    replica.isTicked = true;
+  requestTicks(replica: PartitionDriver): void {
     this.#ticking.add(replica);
     if (this.#isTicking) return;
     this.#isTicking = true;
     this.#waitMs = tickMs;
     this.#lastTickMs = this.clock.now();
-    this.#arm();
+    this.#scheduleTick();
   }
 
-  #placeOf({ topicId, partition }: PartitionDriver): LogFields {
+  #logFields({ topicId, partition }: PartitionDriver): LogFields {
     return { topic: this.#options.topicName(topicId), topicId, partition };
   }
 
-  #arm(): void {
+  #scheduleTick(): void {
     this.clock.after(this.#waitMs, () => this.#tick());
   }
 
   #tick(): void {
     const nowMs = this.clock.now();
-    // A stall is time in which this process could not serve: followers are not blamed for it (rule B3.6).
+    // Cap the elapsed time, so that a stall of this process is not counted as lag (rule B3.6).
     const ableToServeMs = Math.min(nowMs - this.#lastTickMs, 2 * this.#waitMs);
     this.#lastTickMs = nowMs;
     for (const replica of this.#ticking) {
-      replica.step({ kind: 'tick', nowMs, ableToServeMs });
-      replica.isTicked = needsTicks(replica.state);
-      if (!replica.isTicked) this.#ticking.delete(replica);
+      if (!replica.tick(nowMs, ableToServeMs)) this.#ticking.delete(replica);
     }
-    const restMs = restShare * (this.clock.now() - nowMs);
-    this.#waitMs = Math.min(Math.max(tickMs, restMs), tickMsMax);
+    const pauseMs = pauseFactor * (this.clock.now() - nowMs);
+    this.#waitMs = Math.min(Math.max(tickMs, pauseMs), maxTickMs);
     this.#isTicking = this.#ticking.size > 0;
-    if (this.#isTicking) this.#arm();
+    if (this.#isTicking) this.#scheduleTick();
   }
 }
 
-const sentences: Readonly<Record<PartitionEvent['event'], string>> = {
-  'became-leader': 'This node leads the partition.',
-  'stepped-down': 'This node no longer leads the partition.',
+const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
+  'became-leader': 'This broker is now the partition leader.',
+  'stepped-down': 'This broker is no longer the partition leader.',
   'may-not-lead':
-    'Named leader of an epoch that an earlier incarnation led: asks for another election.',
-  promised: 'An election round is open: nothing more is taken from earlier leaders.',
-  following: 'The replica follows a leader.',
-  truncated: 'The log is cut to where it agrees with the leader.',
-  'committed-records-cut':
-    'Records that were committed are lost to an unclean election: the log is cut below its watermark. A copy of what is cut goes to kept in the data directory.',
-  'copied-anew':
-    'A compacted log agrees with its leader, but may have other keys after an unclean election: it is copied anew. What it had goes to kept in the data directory.',
-  'dropped-after-loss':
-    'Acknowledged records of this log may be lost to an unclean election. The leader has deleted all of its offsets since, so which cannot be told: it is dropped, and no copy is kept.',
-  'isr-shrink-proposed': 'Followers lag: the leader proposes a smaller in-sync set.',
-  'lead-offered': 'Its followers do not reach this node: it offers the lead to one of them.',
-  'isr-expand-proposed': 'Followers have caught up: the leader proposes a larger in-sync set.',
-  'isr-changed': 'The in-sync set has changed.',
-  'semi-sync-degraded': 'Too few replicas store in time: semi-sync is acknowledged as leader.',
-  'semi-sync-recovered': 'Enough replicas store in time again.',
-  halted: 'The replica stopped rather than cut below its watermark.',
+    'Cannot resume leading this epoch after a restart or a log failure; requesting a new election.',
+  electing: 'A leader election has started; this replica has reported its log position.',
+  following: 'This replica is now a follower.',
+  truncated: 'Truncating the log to the point where it diverges from the leader.',
+  'committed-records-truncated':
+    'Truncating below the high watermark: committed records were lost in an unclean election. A copy is saved under kept/ in the data directory.',
+  'compacted-log-recopied':
+    'Copying this compacted log again, because it may differ from the leader after an unclean election. The old log is saved under kept/ in the data directory.',
+  'log-discarded':
+    'Discarding a log that predates an unclean election, without keeping a copy. It may hold acknowledged records that were lost, but the leader has since deleted all of its offsets.',
+  'isr-shrink-proposed': 'Proposing to remove lagging followers from the ISR.',
+  'leadership-offered':
+    'Followers cannot reach this leader; offering leadership to another ISR member.',
+  'isr-expand-proposed': 'Proposing to add caught-up followers to the ISR.',
+  'isr-changed': 'The ISR or the semi-sync set has changed.',
+  'semi-sync-degraded':
+    'Too few replicas stored a write within the semi-sync timeout; treating acks=semi-sync as acks=leader.',
+  'semi-sync-recovered': 'Enough replicas have caught up; acks=semi-sync is no longer degraded.',
+  halted:
+    'Stopped this replica: following the leader would truncate committed records, although there was no unclean election.',
 };

@@ -1,42 +1,64 @@
-/** One hosted replica as the streams between nodes see it; the partition driver is its implementation. */
-import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import type { Additions } from './added-replicas.ts';
 import type { Input } from './core/inputs.ts';
 import type { PartitionState } from './core/state.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
+/**
+ * A local replica as the replication streams and the controller channel see it. `PartitionDriver`
+ * implements it. Code outside this folder uses `Partition` instead.
+ */
 export interface Replica {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
-  readonly state: Pick<PartitionState, 'log' | 'role' | 'self'>;
+  readonly state: Readonly<PartitionState>;
   readonly highWatermark: Offset;
-  /** By the clock of its node. */
+  /** The node's monotonic time. */
   readonly nowMs: number;
-  /** Of the move that is under way. */
+  /** The replicas that the current reassignment has added, if there is one. */
   readonly additions: Additions | undefined;
-  /** Its places on the streams of followers, kept by those: each is told when log or watermark move. */
-  feedSlots: readonly { readonly bytesUnderWay: number; touched(): void }[];
-  /** Takes one input; effects run before it returns, unless it is called from one. */
+  /** Applies one input and runs its effects. A call from within an effect is queued. */
   step(input: Input): void;
-  /** Calls back once, when the watermark has moved, or the role or the lease has changed. */
-  onceChanged(callback: () => void): void;
-  /** Deletes records below an offset, for good. */
-  deleteRecords(to: Offset): Promise<Offset>;
-  /** Checks batches from the leader and takes them; false: they are damaged or do not fit. */
-  takeReplicated(batches: ReplicatedBatches): boolean;
+  /** See `Partition.onceChanged`. */
+  onceChanged(listener: () => void): () => void;
+  /** Permanently deletes the records below `before`. Resolves to the new log start offset. */
+  deleteRecords(before: Offset): Promise<Offset>;
+  /** Validates and appends batches from the leader. Returns false if they are invalid. */
+  appendReplicated(batches: ReplicatedBatches): boolean;
+  addSubscriber(subscriber: LogSubscriber): void;
+  removeSubscriber(subscriber: LogSubscriber): void;
 }
 
-/** A run of batches as it came from a leader. */
+/** A follower's stream of one partition, as the leader replica sees it. */
+export interface LogSubscriber {
+  readonly inFlightBytes: number;
+  /** Called after an append, and when the high watermark or the log start offset advances. */
+  notify(): void;
+}
+
+/** Consecutive batches received from the leader. */
 export interface ReplicatedBatches {
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly baseOffset: Offset;
-  /** Empty: the watermark alone. */
+  /** Empty if the message carries only a high watermark. */
   readonly bytes: Buffer;
   readonly watermark: Offset;
 }
 
-/** The replica of a partition if this node hosts it. */
+export type Additions = ReadonlyMap<NodeId, Addition>;
+
+/** The state of the partition when a reassignment added a replica. */
+interface Addition {
+  /** Until the new replica connects, its lag counts from this time. */
+  readonly atMs: number;
+  /**
+   * Only records below this offset are throttled. If it were taken anew for each stream, a
+   * reassignment slower than the producers would fall further behind with every reconnect.
+   */
+  readonly logEnd: Offset;
+}
+
+/** Finds the local replica of a partition. */
 export type ReplicaLookup = (topicId: TopicId, partition: PartitionNumber) => Replica | undefined;

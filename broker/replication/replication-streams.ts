@@ -1,15 +1,19 @@
 /**
- * All replication streams of a node: a feed for each follower node, an intake for each leader node.
- * A stream that broke is opened again after a short, growing pause, as long as a replica follows there.
+ * All replication streams of a broker: a `FollowerFeed` for each follower broker, and a
+ * `ReplicaReceiver` for each leader broker. A broken stream is reopened with backoff for as long as
+ * a local replica follows that leader.
  */
-import type { NodeId } from '../../proto/model/ids.ts';
+
+import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import { Backoff, type BackoffPolicy } from '../../proto/runtime/backoff.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import type { AnswerOpen, OpenStream, Report } from './core/effects.ts';
-import { FollowerFeed } from './follower-feed.ts';
-import { LeaderIntake } from './leader-intake.ts';
-import { MovePace, type ReassignmentPolicy } from './move-pace.ts';
+import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
+import type { OpenStream, Report, RespondToOpen } from './core/effects.ts';
+import { ReplicaReceiver } from './follower/replica-receiver.ts';
+import { FollowerFeed } from './leader/follower-feed.ts';
 import type { Replica, ReplicaLookup } from './replica.ts';
 
 export interface ReplicationStreamsOptions {
@@ -17,43 +21,69 @@ export interface ReplicationStreamsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lookup: ReplicaLookup;
-  /** Where a broker is, as the image says; undefined while it does not. */
+  /** A broker's peer address according to the metadata, if it is known. */
   readonly addressOf: (node: NodeId) => PeerAddress | undefined;
   readonly reassignments: ReassignmentPolicy;
 }
 
-const pauseMsMin = 20;
-const pauseMsMax = 1_000;
+/**
+ * Limits how fast new replicas copy existing records, since clients and in-sync followers share the
+ * leader's disk and network. Records appended after a replica was added are not throttled, so a
+ * reassignment finishes however fast the partition is written.
+ */
+interface ReassignmentPolicy {
+  /** The limit across all reassignments that this broker serves; 0 means unlimited. */
+  readonly bytesPerSecond: number;
+  /** True for a replica being added, until it joins the ISR and writes start to wait for it. */
+  isThrottled(topicId: TopicId, partition: PartitionNumber, follower: NodeId): boolean;
+}
 
-interface LeaderContact {
-  intake: LeaderIntake | undefined;
-  /** Replicas that follow there and wait for a stream. */
+/** Creates the policy that follows this broker's metadata. */
+export function reassignmentPolicy(
+  bytesPerSecond: number,
+  image: () => MetadataImage,
+): ReassignmentPolicy {
+  return {
+    bytesPerSecond,
+    isThrottled: (topicId, partition, follower) => {
+      const state = partitionOf(image(), topicId, partition);
+      return state?.adding.includes(follower) === true && !state.isr.includes(follower);
+    },
+  };
+}
+
+const reconnectBackoff: BackoffPolicy = { minMs: 20, maxMs: 1_000 };
+
+interface LeaderConnection {
+  receiver: ReplicaReceiver | undefined;
+  /** Replicas that follow this leader and are waiting to reopen their streams. */
   readonly waiting: Set<Replica>;
-  pauseMs: number;
-  isPaused: boolean;
+  readonly backoff: Backoff;
+  isBackingOff: boolean;
 }
 
 export class ReplicationStreams {
   readonly #options: ReplicationStreamsOptions;
   readonly #feeds = new Map<NodeId, Set<FollowerFeed>>();
-  readonly #contacts = new Map<NodeId, LeaderContact>();
-  /** Who waits for a node to answer a link from here. */
-  readonly #seekers = new Map<NodeId, (() => void)[]>();
-  readonly pace: MovePace;
+  readonly #connections = new Map<NodeId, LeaderConnection>();
+  /** The callbacks of the reachability probes in flight. */
+  readonly #probes = new Map<NodeId, (() => void)[]>();
+  readonly #throttle: TokenBucket;
   #isClosed = false;
 
   constructor(options: ReplicationStreamsOptions) {
     this.#options = options;
     const { reassignments } = options;
-    this.pace = new MovePace(options.clock, reassignments.bytesPerSecond);
+    this.#throttle = new TokenBucket(options.clock, reassignments.bytesPerSecond || Infinity);
     options.endpoint.accept('replication', (stream, peer) => {
       const { lookup, clock, logger } = options;
       const feed = new FollowerFeed({
         follower: peer.nodeId,
         stream,
         lookup,
-        pace: this.pace,
-        isAdded: ({ topicId, partition }) => reassignments.isAdded(topicId, partition, peer.nodeId),
+        throttle: this.#throttle,
+        isThrottled: ({ topicId, partition }) =>
+          reassignments.isThrottled(topicId, partition, peer.nodeId),
         clock,
         logger,
         onClosed: (closed) => this.#feeds.get(peer.nodeId)?.delete(closed),
@@ -63,28 +93,30 @@ export class ReplicationStreams {
     });
   }
 
-  answerOpen(replica: Replica, answer: AnswerOpen): void {
-    for (const feed of this.#feeds.get(answer.follower) ?? []) feed.answerOpen(replica, answer);
+  respondToOpen(replica: Replica, effect: RespondToOpen): void {
+    for (const feed of this.#feeds.get(effect.follower) ?? []) feed.respondToOpen(replica, effect);
   }
 
   stopFollower(replica: Replica, follower: NodeId, stream: number): void {
     for (const feed of this.#feeds.get(follower) ?? []) feed.stop(replica, stream);
   }
 
-  /** The replica follows there and has no stream: it is told `leader-reachable` after a short pause. */
-  want(replica: Replica, leader: NodeId): void {
+  /** Delivers `leader-reachable` to a follower without a stream, after the backoff delay. */
+  scheduleReopen(replica: Replica, leader: NodeId): void {
     if (this.#isClosed) return;
-    const contact = this.#contactOf(leader);
-    contact.waiting.add(replica);
-    this.#pause(leader, contact);
+    const connection = this.#connectionTo(leader);
+    connection.waiting.add(replica);
+    this.#backOff(leader, connection);
   }
 
-  /** Opens a stream, dialling first if there is no link. What cannot be dialled is tried again later. */
+  /**
+   * Opens a partition's stream, connecting first if needed. A failure arrives as `stream-closed`.
+   */
   open(replica: Replica, effect: OpenStream): void {
-    const contact = this.#contactOf(effect.leader);
-    if (contact.intake === undefined && !contact.isPaused)
-      contact.intake = this.#dial(effect.leader, contact);
-    if (contact.intake !== undefined) contact.intake.open(replica, effect);
+    const connection = this.#connectionTo(effect.leader);
+    if (connection.receiver === undefined && !connection.isBackingOff)
+      connection.receiver = this.#connect(effect.leader, connection);
+    if (connection.receiver !== undefined) connection.receiver.open(replica, effect);
     else
       this.#options.clock.soon(() =>
         replica.step({ kind: 'stream-closed', stream: effect.stream }),
@@ -92,36 +124,38 @@ export class ReplicationStreams {
   }
 
   report(replica: Replica, effect: Report): void {
-    this.#contacts.get(effect.leader)?.intake?.report(replica, effect);
+    this.#connections.get(effect.leader)?.receiver?.report(replica, effect);
   }
 
-  /** The replica no longer follows that node. */
+  /** Closes the stream of a replica that no longer follows `leader`. */
   forget(replica: Replica, leader: NodeId): void {
-    const contact = this.#contacts.get(leader);
-    contact?.waiting.delete(replica);
-    contact?.intake?.forget(replica);
+    const connection = this.#connections.get(leader);
+    connection?.waiting.delete(replica);
+    connection?.receiver?.forget(replica);
   }
 
-  /** Calls back once the node has answered a link that is dialled here; never, if it does not. */
-  onceReached(node: NodeId, reached: () => void): void {
+  /** Probes `node` by opening a stream to it, and calls back only if that succeeds. */
+  whenReachable(node: NodeId, onReachable: () => void): void {
     const address = this.#options.addressOf(node);
     if (address === undefined || this.#isClosed) return;
-    const present = this.#seekers.get(node);
-    if (present !== undefined) return void present.push(reached);
-    const seekers = [reached];
-    this.#seekers.set(node, seekers);
-    const ended = (): boolean => this.#seekers.get(node) === seekers && this.#seekers.delete(node);
+    const pending = this.#probes.get(node);
+    if (pending !== undefined) return void pending.push(onReachable);
+    const callbacks = [onReachable];
+    this.#probes.set(node, callbacks);
+    const endProbe = (): boolean =>
+      this.#probes.get(node) === callbacks && this.#probes.delete(node);
     const stream = this.#options.endpoint.open(address, 'replication', {
       onOpen: () => {
-        ended();
+        endProbe();
         stream.close();
-        for (const tell of seekers) tell();
+        for (const callback of callbacks) callback();
       },
       onFrame: () => undefined,
       onClose: (reason) => {
-        if (!ended() || reason === 'local') return;
-        const text = 'A node that is to take the lead does not answer here; this node leads on.';
-        this.#options.logger.warn('successor-unreached', text, { successor: node, reason });
+        if (!endProbe() || reason === 'local') return;
+        const text =
+          'Cannot reach the target of a leadership transfer; this broker remains the leader.';
+        this.#options.logger.warn('successor-unreachable', text, { successor: node, reason });
       },
     });
   }
@@ -129,62 +163,58 @@ export class ReplicationStreams {
   close(): void {
     this.#isClosed = true;
     for (const feeds of this.#feeds.values()) for (const feed of [...feeds]) feed.close();
-    for (const contact of this.#contacts.values()) contact.intake?.close();
-    this.pace.close();
+    for (const connection of this.#connections.values()) connection.receiver?.close();
+    this.#throttle.close();
   }
 
-  #contactOf(leader: NodeId): LeaderContact {
-    let contact = this.#contacts.get(leader);
-    if (contact === undefined) {
-      contact = { intake: undefined, waiting: new Set(), pauseMs: pauseMsMin, isPaused: false };
-      this.#contacts.set(leader, contact);
+  #connectionTo(leader: NodeId): LeaderConnection {
+    let connection = this.#connections.get(leader);
+    if (connection === undefined) {
+      const backoff = new Backoff(reconnectBackoff);
+      connection = { receiver: undefined, waiting: new Set(), backoff, isBackingOff: false };
+      this.#connections.set(leader, connection);
     }
-    return contact;
+    return connection;
   }
 
-  /** Lets every waiting replica open its stream, on a link that exists or is dialled by this. */
-  #release(leader: NodeId, contact: LeaderContact): void {
-    if (this.#isClosed || contact.waiting.size === 0 || contact.isPaused) return;
-    contact.intake ??= this.#dial(leader, contact);
-    if (contact.intake === undefined) return this.#pause(leader, contact);
-    const waiting = [...contact.waiting];
-    contact.waiting.clear();
+  /** Connects if necessary, then lets every waiting replica reopen its stream. */
+  #reopenWaiting(leader: NodeId, connection: LeaderConnection): void {
+    if (this.#isClosed || connection.waiting.size === 0 || connection.isBackingOff) return;
+    connection.receiver ??= this.#connect(leader, connection);
+    if (connection.receiver === undefined) return this.#backOff(leader, connection);
+    const waiting = [...connection.waiting];
+    connection.waiting.clear();
     for (const replica of waiting) replica.step({ kind: 'leader-reachable', node: leader });
   }
 
-  #dial(leader: NodeId, contact: LeaderContact): LeaderIntake | undefined {
+  #connect(leader: NodeId, connection: LeaderConnection): ReplicaReceiver | undefined {
     const address = this.#options.addressOf(leader);
     if (address === undefined) return undefined;
     const { clock, logger, endpoint } = this.#options;
-    return new LeaderIntake({
+    return new ReplicaReceiver({
       leader,
       clock,
       logger,
       openLink: (handlers) =>
         endpoint.open(address, 'replication', {
           ...handlers,
-          onOpen: () => {
-            contact.pauseMs = pauseMsMin;
-          },
+          onOpen: () => connection.backoff.reset(),
         }),
-      // Refusals of a leader that had not heard yet must not add up over the life of a link.
-      onTaken: () => {
-        contact.pauseMs = pauseMsMin;
-      },
+      // Occasional rejections from a leader with stale metadata must not add up on a long-lived link.
+      onOpenAccepted: () => connection.backoff.reset(),
       onClosed: () => {
-        contact.intake = undefined;
-        this.#pause(leader, contact);
+        connection.receiver = undefined;
+        this.#backOff(leader, connection);
       },
     });
   }
 
-  #pause(leader: NodeId, contact: LeaderContact): void {
-    if (contact.isPaused || this.#isClosed) return;
-    contact.isPaused = true;
-    this.#options.clock.after(contact.pauseMs, () => {
-      contact.isPaused = false;
-      this.#release(leader, contact);
+  #backOff(leader: NodeId, connection: LeaderConnection): void {
+    if (connection.isBackingOff || this.#isClosed) return;
+    connection.isBackingOff = true;
+    this.#options.clock.after(connection.backoff.nextDelayMs(), () => {
+      connection.isBackingOff = false;
+      this.#reopenWaiting(leader, connection);
     });
-    contact.pauseMs = Math.min(contact.pauseMs * 2, pauseMsMax);
   }
 }

@@ -44,7 +44,7 @@ export function worldKey(world: World): string {
     controller.versions.length,
     world.brokers.map(brokerKey),
     messages,
-    world.requests.map(({ answer }) => answer),
+    world.requests.map(({ response }) => response),
     world.ghost.acks.map(({ id, acks }) => [id, acks]),
   ]);
 }
@@ -100,7 +100,7 @@ function copyCore(core: PartitionState): PartitionState {
 
 function copyRole(role: Role): Role {
   if (role.kind !== 'leader') return { ...role };
-  const { followers, pending, semiSync, waiting, handOver } = role;
+  const { followers, pending, semiSync, waiting, transfer } = role;
   return {
     ...role,
     followers: new Map([...followers].map(([node, progress]) => [node, { ...progress }])),
@@ -111,6 +111,6 @@ function copyRole(role: Role): Role {
       semiSync: [...waiting.semiSync],
       all: [...waiting.all],
     },
-    handOver: handOver === undefined ? undefined : { ...handOver },
+    transfer: transfer === undefined ? undefined : { ...transfer },
   };
 }

@@ -214,9 +214,9 @@ function quickAction(world: World): (() => void) | undefined {
 
 const quick: ReadonlySet<string> = new Set([
   'open-stream',
-  'answer-open',
+  'open-response',
   'report',
-  'answer-promise',
+  'election-report',
   'resign',
 ]);
 

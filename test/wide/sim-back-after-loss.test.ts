@@ -80,7 +80,7 @@ it.each([15n, 18n])('one that ends below a start of %i warns of what it drops', 
   const { world, former, goOn } = await aheadOfSurvivor();
   former.kill();
   await goOn(15, start);
-  expect(world.reached.get('dropped-after-loss')).toBe(1);
+  expect(world.reached.get('log-discarded')).toBe(1);
 });
 
 it('one of a compacted topic that is suspect after a power failure keeps its log aside', async () => {
@@ -136,8 +136,8 @@ it('a compacted log that agrees with its leader is copied anew without a warning
   await time.advance(4_000);
   await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
   await time.runUntil(() => cluster.partitions()[0]?.state.isr.length === 2, 10_000);
-  expect(world.reached.get('committed-records-cut')).toBeUndefined();
-  expect(world.reached.get('copied-anew')).toBe(1);
+  expect(world.reached.get('committed-records-truncated')).toBeUndefined();
+  expect(world.reached.get('compacted-log-recopied')).toBe(1);
 });
 
 it('who was elected uncleanly, and is passed over before it has led, is not elected with half a copy', async () => {

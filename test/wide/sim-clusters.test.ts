@@ -32,7 +32,7 @@ it('controllers are recovered from one that is far behind, and nothing acknowled
 
 it('replicas that are behind are elected uncleanly, and only what they lacked is missed', async () => {
   const reached = await runSeeds(1, 30, { variants: ['unclean'] });
-  expect(reached.get('committed-records-cut')).toBeGreaterThan(0);
+  expect(reached.get('committed-records-truncated')).toBeGreaterThan(0);
   expect(reached.get('reader POSITION_LOST')).toBeGreaterThan(0);
 });
 
@@ -58,6 +58,6 @@ it('nodes learn of several elections by one snapshot, and one of them has to dec
 
 it('leaders and controllers that one broker of five reaches give way, and nothing acknowledged is missed', async () => {
   const reached = await runSeeds(1, 8, { variants: ['bridged'] });
-  expect(reached.get('lead-offered')).toBeGreaterThan(0);
+  expect(reached.get('leadership-offered')).toBeGreaterThan(0);
   expect(reached.get('controller-cut-off')).toBeGreaterThan(0);
 });

@@ -1,19 +1,19 @@
 /**
- * Where two logs part, told from their epoch histories alone (rule B2.3, KIP-101 and KIP-279).
+ * Finds where two logs diverge from their leader epoch histories (rule B2.3, KIP-101, KIP-279).
  *
- * The histories are those of the logs (`log/core/epoch-history.ts`); the last epoch ends at the log's end.
- * The watermark plays no part: it lags behind what is committed, so cutting there loses records.
+ * The high watermark plays no part. A follower's copy trails what is committed, so truncating to it
+ * would lose records.
  */
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 
-/** A log as far as divergence is concerned. */
+/** A log's epoch history. The last epoch ends at `end`. */
 export interface EpochView {
   readonly history: EpochHistory;
   readonly end: Offset;
 }
 
-/** An epoch and its exclusive end in some log; the epoch is undefined where the log has none so low. */
+/** An epoch and its exclusive end offset. `epoch` is undefined if the log has none that old. */
 export interface EpochEnd {
   readonly epoch: LeaderEpoch | undefined;
   readonly endOffset: Offset;
@@ -25,8 +25,8 @@ export function lastEpoch(log: EpochView): LeaderEpoch | undefined {
 }
 
 /**
- * The largest epoch of the log that is not above `epoch`, and where it ends. Without one the answer
- * is where the first epoch begins: everything before that is unknown here.
+ * Returns the log's largest epoch not above `epoch`, with its end offset. If there is none, the
+ * offset is the start of the log's first epoch, since nothing earlier is known.
  */
 export function epochEnd(log: EpochView, epoch: LeaderEpoch | undefined): EpochEnd {
   let found: LeaderEpoch | undefined;
@@ -39,16 +39,15 @@ export function epochEnd(log: EpochView, epoch: LeaderEpoch | undefined): EpochE
   return { epoch: found, endOffset: log.end };
 }
 
-/** What a leader says to a follower whose log ends at `logEnd` in `lastEpoch`. */
 export type Agreement =
   | { readonly kind: 'agree' }
   | { readonly kind: 'diverged'; readonly at: EpochEnd };
 
 /**
- * Compares a follower's tail with the leader's log. Only a leader of the same epoch may (B2.4).
+ * Compares a follower's log tail with the leader's log. Both must be in the same epoch (rule B2.4).
  *
- * A follower without records has nothing that could differ, wherever its log begins: what lay below was
- * committed and is deleted there, though perhaps not here.
+ * An empty follower has nothing that could differ, wherever its log starts: the records below its
+ * start were committed before it deleted them.
  */
 export function compareTail(
   leader: EpochView,
@@ -65,12 +64,14 @@ export function compareTail(
 }
 
 /**
- * Where a follower cuts after a `diverged` answer. Where it has the named epoch too, at the smaller of
- * both ends. Where it has not, its own largest epoch below is all that may agree, and that is asked for
- * next: the leader's end would lie anywhere in it, perhaps inside a batch (KIP-279).
+ * Returns the offset to which a follower truncates after a `diverged` response.
+ *
+ * If it has the leader's epoch too, that is the smaller of the two end offsets. Otherwise it keeps
+ * its own next lower epoch whole and asks again, because the leader's offset could fall anywhere in
+ * that epoch, even inside a batch (KIP-279).
  */
-export function truncationPoint(follower: EpochView, leaderSays: EpochEnd): Offset {
-  const own = epochEnd(follower, leaderSays.epoch);
-  if (own.epoch !== leaderSays.epoch) return own.endOffset;
-  return own.endOffset < leaderSays.endOffset ? own.endOffset : leaderSays.endOffset;
+export function truncationPoint(follower: EpochView, leaderEnd: EpochEnd): Offset {
+  const own = epochEnd(follower, leaderEnd.epoch);
+  if (own.epoch !== leaderEnd.epoch) return own.endOffset;
+  return own.endOffset < leaderEnd.endOffset ? own.endOffset : leaderEnd.endOffset;
 }

@@ -1,6 +1,6 @@
 /**
- * What a replica wants done. The driver runs effects in order; none of them returns a value, what
- * becomes of them arrives as a later input.
+ * The outputs of the replica state machine. The driver runs effects in order. None returns a value;
+ * results come back as later inputs.
  */
 import type { ErrorCode, ErrorOutcome } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -10,7 +10,6 @@ import type {
   Offset,
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
-import type { PartitionEvent } from './events.ts';
 import type { RequestToken } from './inputs.ts';
 
 export type Effect =
@@ -21,20 +20,20 @@ export type Effect =
   | PersistVerifiedEpoch
   | { readonly kind: 'forget-verified-epoch' }
   | Reply
-  | AnswerOpen
+  | RespondToOpen
   | CloseFollower
   | OpenStream
   | CloseStream
   | Report
   | WatermarkMoved
   | Propose
-  | AnswerPromise
+  | SendElectionReport
   | Resign
-  | HandOverReady
+  | TransferReady
   | Halt
   | { readonly kind: 'event'; readonly event: PartitionEvent };
 
-/** Append the batch of this request with these stamps, and push it to the started followers. */
+/** Stamp the request's batch with this offset and epoch, append it and push it to followers. */
 export interface AppendProduced {
   readonly kind: 'append';
   readonly token: RequestToken;
@@ -43,36 +42,36 @@ export interface AppendProduced {
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** Append the batches of the `replicated` input that was just stepped, as they are. */
+/** Append the batches of the current `replicated` input unchanged. */
 export interface AppendReplicated {
   readonly kind: 'append-replicated';
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
 }
 
-/** Keep what is below `to`, durably, with epoch history and producer state (rules B2.6, B2.8). */
+/** Durably truncate the log, its epoch history and its producer state (rules B2.6, B2.8). */
 export interface Truncate {
   readonly kind: 'truncate';
   readonly to: Offset;
-  readonly cuts: number;
-  /** After an unclean election: the bytes cut off are kept in a file beside the log. */
-  readonly isKeptAside: boolean;
+  readonly truncations: number;
+  /** Keep a copy of the removed bytes, which an unclean election may have lost everywhere else. */
+  readonly keepCopy: boolean;
 }
 
-/** Drop everything; the log starts again at `to`, where the leader's log starts. */
+/** Discard the whole log and restart it at `to`. */
 export interface Reset {
   readonly kind: 'reset';
   readonly to: Offset;
-  readonly cuts: number;
+  readonly truncations: number;
 }
 
-/** Make the verified epoch durable, then say `verified-epoch-persisted`. */
+/** Make the verified epoch durable, then feed back `verified-epoch-persisted`. */
 interface PersistVerifiedEpoch {
   readonly kind: 'persist-verified-epoch';
   readonly epoch: LeaderEpoch;
 }
 
-/** The one answer to a produce request. */
+/** Complete a produce request. Emitted exactly once per request. */
 export interface Reply {
   readonly kind: 'reply';
   readonly token: RequestToken;
@@ -84,49 +83,50 @@ export type ProduceResult =
   | {
       readonly kind: 'failed';
       readonly code: ErrorCode;
-      /** Worse than the code's own where an earlier attempt was written. */
+      /** `maybe-written` if any attempt of the batch was appended, whatever the code implies. */
       readonly outcome: ErrorOutcome;
     };
 
-/** What an ack tells. The session token is (`leaderEpoch`, `endOffset`). */
+/** The details of an acknowledgement. The session token is (`leaderEpoch`, `endOffset`). */
 export interface Receipt {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
   /** The epoch under which the records were appended. */
   readonly leaderEpoch: LeaderEpoch;
-  /** Who had stored it at the time of the ack, as far as the leader knew. */
+  /** The replicas that the leader knew to have stored the batch when it acknowledged. */
   readonly storedBy: readonly NodeId[];
   readonly isrSize: number;
-  /** Asked at `semi-sync`, acknowledged at `leader`. */
+  /** True if `semi-sync` was requested but the batch was acknowledged as for `leader`. */
   readonly isDegraded: boolean;
-  /** The batch was in the log before this request: a retry, answered with its first offset. */
+  /** True for a retry of a batch already in the log. The offsets are the original ones. */
   readonly isDuplicate: boolean;
 }
 
-/** The leader's answer to a follower that opens its stream. After `start` batches are pushed. */
-export interface AnswerOpen {
-  readonly kind: 'answer-open';
+/** Respond to a follower's open request. After a `start` response, push batches to it. */
+export interface RespondToOpen {
+  readonly kind: 'open-response';
   readonly follower: NodeId;
-  /** The incarnation that asked: each counts its streams from one. */
+  /** The follower's incarnation. Stream numbers restart with each one. */
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  readonly answer: OpenAnswer;
+  readonly response: OpenResponse;
 }
 
 /**
- * `start`: the logs agree up to `from`, which is the follower's end; batches are pushed from there.
- * `diverged`: the leader's largest epoch not above the follower's last one, and where it ends here
- * (rule B2.3); the follower cuts and asks again. `reset`: the follower ends before the leader's log
- * starts. `refused`: a fencing code; neither side acts (rule B2.2).
+ * - `start`: the logs agree up to `from`, the follower's log end offset.
+ * - `diverged`: the leader's largest epoch not above the follower's last one, and its end offset.
+ *   The follower truncates and asks again (rule B2.3).
+ * - `reset`: the follower must discard its log and restart it at `logStart`.
+ * - `rejected`: an epoch does not match, and neither side changes its log (rule B2.2).
  */
-export type OpenAnswer =
+export type OpenResponse =
   | {
       readonly kind: 'start';
       readonly from: Offset;
       readonly epochStart: Offset;
       readonly watermark: Offset;
-      /** Of the leader; one of an earlier version does not tell it. */
+      /** The leader's log start offset. Older versions do not send it. */
       readonly logStart?: Offset | undefined;
     }
   | {
@@ -136,7 +136,7 @@ export type OpenAnswer =
     }
   | { readonly kind: 'reset'; readonly logStart: Offset }
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly code:
         | 'FENCED_LEADER_EPOCH'
         | 'UNKNOWN_LEADER_EPOCH'
@@ -151,7 +151,7 @@ interface CloseFollower {
   readonly stream: number;
 }
 
-/** Ask the leader for a stream of this partition; replaces any earlier one. */
+/** Send an open request to the leader. The new stream replaces any earlier one. */
 export interface OpenStream {
   readonly kind: 'open-stream';
   readonly leader: NodeId;
@@ -163,13 +163,13 @@ export interface OpenStream {
   readonly logEnd: Offset;
 }
 
-/** Forget the stream to the leader. */
+/** Close the stream to the leader. */
 interface CloseStream {
   readonly kind: 'close-stream';
   readonly stream: number;
 }
 
-/** Tell the leader how far this replica is. Of several in one turn the last one is enough. */
+/** Report this replica's offsets to the leader. A later report supersedes an unsent one. */
 export interface Report {
   readonly kind: 'report';
   readonly leader: NodeId;
@@ -177,48 +177,51 @@ export interface Report {
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly logEnd: Offset;
-  /** Undefined: nothing below the epoch's start counts (rule 6.5). */
+  /** Undefined until the replica has verified the current epoch (rule 6.5). */
   readonly storedEnd: Offset | undefined;
-  /** What lies below is deleted here, durably. */
+  /** Records below this offset are durably deleted. */
   readonly logStart: Offset;
 }
 
-/** Wake readers; a leader also sends it to its started followers, with the next batch or alone. */
+/** The high watermark changed: wake readers and, on a leader, send it to the followers. */
 interface WatermarkMoved {
   readonly kind: 'watermark';
   readonly offset: Offset;
 }
 
-/** Ask the active controller for a change of the in-sync set or of the semi-sync members. */
+/** Ask the active controller to change the ISR or the semi-sync set. */
 export interface Propose {
   readonly kind: 'propose';
   readonly proposal: IsrProposal;
 }
 
 /**
- * Accepted only if both epochs and the leader's incarnation are the controller's own (rule B3.2) and
- * each member is registered under the named incarnation (rule B3.3).
+ * The counterpart of Kafka's AlterPartition request. The controller accepts it only if the leader,
+ * partition and broker epochs are all current (rules B3.2, B3.3).
  *
- * `semiSync` says what becomes of the semi-sync members: `keep`: unchanged where empty, else with
- * the ISR added. `open`: with the ISR added. `settle`: exactly the ISR, and k as named.
- * `close`: empty.
+ * `semiSync` selects what happens to the semi-sync set:
+ * - `keep`: add the ISR to it, unless it is empty.
+ * - `open`: add the ISR to it.
+ * - `settle`: make it equal to the ISR.
+ * - `close`: empty it.
  */
 export interface IsrProposal {
+  /** The sequence number of this proposal within the leader epoch. */
   readonly proposal: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly partitionEpoch: PartitionEpoch;
   readonly leaderBrokerEpoch: BrokerEpoch;
   readonly isr: readonly { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch }[];
   readonly semiSync: 'keep' | 'open' | 'settle' | 'close';
-  /** The k that counts in election rounds once this is committed; used by `open` and `settle`. */
+  /** The k that elections use once this is committed. Applies to `open` and `settle`. */
   readonly semiSyncReplicas: number;
-  /** One of those who leave, and who is to lead them since they do not reach this leader (rule B3.20). */
+  /** The ISR member to which an unreachable leader yields leadership (rule B3.20). */
   readonly offeredTo?: NodeId | undefined;
 }
 
-/** The answer to an election round (rule 6.5). */
-export interface AnswerPromise {
-  readonly kind: 'answer-promise';
+/** Report this replica's log position to the controllers for an election (rule 6.5). */
+export interface SendElectionReport {
+  readonly kind: 'election-report';
   readonly leaderEpoch: LeaderEpoch;
   readonly brokerEpoch: BrokerEpoch;
   readonly verifiedEpoch: LeaderEpoch;
@@ -226,23 +229,91 @@ export interface AnswerPromise {
   readonly isSuspect: boolean;
 }
 
-/** Metadata names this replica as leader of an epoch in which it may not lead: ask for a round. */
+/** Ask for a new election: this replica is the named leader but cannot lead this epoch. */
 interface Resign {
   readonly kind: 'resign';
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** The successor has stored everything; the controller may open the round. */
-interface HandOverReady {
-  readonly kind: 'hand-over-ready';
+/** Notify the controller that the successor has stored everything, so the election can start. */
+interface TransferReady {
+  readonly kind: 'transfer-ready';
   readonly successor: NodeId;
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** A rule of the protocol would be broken by going on: this replica stops and says so (rule B2.7). */
+/** The replica has stopped rather than truncate committed records (rule B2.7). */
 interface Halt {
   readonly kind: 'halt';
-  readonly reason: 'cut-below-watermark';
+  readonly reason: 'truncation-below-watermark';
   readonly watermark: Offset;
   readonly truncateTo: Offset;
 }
+
+/** A decision and its evidence, logged to explain each change of the leader, the ISR or the log. */
+export type PartitionEvent =
+  | {
+      readonly event: 'became-leader';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly epochStart: Offset;
+      readonly watermark: Offset;
+      readonly isr: readonly NodeId[];
+    }
+  | {
+      readonly event: 'stepped-down';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+      readonly watermark: Offset;
+      /** The number of pending requests that failed as `maybe-written`. */
+      readonly unacknowledged: number;
+    }
+  | { readonly event: 'may-not-lead'; readonly leaderEpoch: LeaderEpoch }
+  | {
+      readonly event: 'electing';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly verifiedEpoch: LeaderEpoch;
+      readonly storedEnd: Offset;
+    }
+  | { readonly event: 'leadership-offered'; readonly successor: NodeId }
+  | { readonly event: 'following'; readonly leader: NodeId; readonly leaderEpoch: LeaderEpoch }
+  | {
+      /** The latter if it goes below the high watermark, as only an unclean election allows. */
+      readonly event: 'truncated' | 'committed-records-truncated';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+      readonly truncateTo: Offset;
+      readonly watermark: Offset;
+    }
+  | {
+      readonly event: 'compacted-log-recopied';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+    }
+  | {
+      /** A log that predates an unclean election ends below the leader's log start offset. */
+      readonly event: 'log-discarded';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+      readonly leaderStart: Offset;
+      readonly watermark: Offset;
+    }
+  | {
+      readonly event: 'isr-shrink-proposed';
+      readonly removed: readonly NodeId[];
+      readonly logEnd: Offset;
+      /** The stored end and the lag of each removed replica. */
+      readonly evidence: readonly { readonly storedEnd: Offset; readonly lagMs: number }[];
+    }
+  | {
+      readonly event: 'isr-expand-proposed';
+      readonly added: readonly NodeId[];
+      readonly watermark: Offset;
+    }
+  | {
+      readonly event: 'isr-changed';
+      readonly isr: readonly NodeId[];
+      readonly semiSyncMembers: readonly NodeId[];
+    }
+  | { readonly event: 'semi-sync-degraded'; readonly storedBy: readonly NodeId[] }
+  | { readonly event: 'semi-sync-recovered' }
+  | { readonly event: 'halted'; readonly watermark: Offset; readonly truncateTo: Offset };

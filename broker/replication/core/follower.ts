@@ -1,12 +1,15 @@
 /**
- * The follower: copies the log of its epoch's leader and says how far it is.
+ * The follower role: copies the leader's log and reports its progress.
  *
- * It opens a stream with its last epoch and end; the leader answers where the logs part; the follower
- * cuts and asks again until they agree (rule B2.3). Only then are batches taken.
+ * A follower opens a stream with its last epoch and log end offset. If the logs diverge, it
+ * truncates and asks again until they agree (rule B2.3). Only then does it accept batches.
  *
- * Invariants: (1) everything taken came through a stream of the present epoch whose opening agreed,
- * watermarks too (rule B2.5); (2) it never cuts below its own watermark, except after a committed unclean
- * election or a lost quorum (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
+ * Invariants:
+ * - Batches and high watermarks are accepted only from a started stream of the current epoch (rule
+ *   B2.5).
+ * - The log is never truncated below the high watermark, except after an unclean election or a lost
+ *   quorum (rule B2.7).
+ * - No stored end is reported until the verified epoch is durable.
  */
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
@@ -15,12 +18,11 @@ import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import type { Effect } from './effects.ts';
-import type { LeaderReachable, Replicated, StreamAnswered, StreamClosed } from './inputs.ts';
+import type { LeaderReachable, OpenResponded, Replicated, StreamClosed } from './inputs.ts';
 import type { Follower, PartitionState } from './state.ts';
 import { agreedEpoch, forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
 import { raiseWatermark } from './watermark.ts';
 
-/** Follows the leader that the metadata names. */
 export function becomeFollower(state: PartitionState, leader: NodeId, effects: Effect[]): void {
   const epoch = state.metadata?.leaderEpoch;
   if (epoch === undefined) return;
@@ -34,11 +36,11 @@ export function becomeFollower(state: PartitionState, leader: NodeId, effects: E
   };
   state.role = role;
   effects.push({ kind: 'event', event: { event: 'following', leader, leaderEpoch: epoch } });
-  if (state.log.isCutting) role.phase = 'cutting';
+  if (state.log.isTruncating) role.phase = 'truncating';
   else openStream(state, role, effects);
 }
 
-/** Asks the leader whether the logs agree. Answers to earlier streams are ignored from here on. */
+/** Asks the leader whether the logs agree. Responses to earlier streams are ignored from now on. */
 export function openStream(state: PartitionState, role: Follower, effects: Effect[]): void {
   state.streams++;
   role.stream = state.streams;
@@ -55,42 +57,43 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
   });
 }
 
-/** The leader's answer; only one of the same epoch and stream counts (rule B2.4). */
-export function onStreamAnswered(
+/** Handles the leader's response if it matches the current epoch and stream (rule B2.4). */
+export function onOpenResponse(
   state: PartitionState,
-  input: StreamAnswered,
+  input: OpenResponded,
   effects: Effect[],
 ): void {
   const role = state.role;
   if (role.kind !== 'follower' || role.phase !== 'opening') return;
   if (input.stream !== role.stream || input.leaderEpoch !== role.epoch) return;
-  const { answer } = input;
-  switch (answer.kind) {
+  const { response } = input;
+  switch (response.kind) {
     case 'start':
-      if (answer.from !== state.log.end) return;
-      if (mayDiffer(state)) return copyAnew(state, role, effects);
-      if (answer.logStart !== undefined && beginsTooLate(state, role, answer.logStart))
-        return beginAnew(state, role, answer.logStart, effects);
-      state.copiesSince = state.metadata?.uncleanEpoch;
+      if (response.from !== state.log.end) return;
+      if (mustRecopy(state)) return recopy(state, role, effects);
+      if (response.logStart !== undefined && hasStaleStart(state, role, response.logStart))
+        return restartLog(state, role, response.logStart, effects);
+      state.followedUncleanEpoch = state.metadata?.uncleanEpoch;
       role.phase = 'started';
-      role.epochStart = answer.epochStart;
-      raiseWatermark(state, answer.watermark, effects);
+      role.epochStart = response.epochStart;
+      raiseWatermark(state, response.watermark, effects);
       maybeVerify(state, role.epoch, role.epochStart, effects);
       return report(state, role, effects);
     case 'diverged':
-      return cut(state, role, answer, effects);
+      return onDiverged(state, role, response, effects);
     case 'reset':
-      return reset(state, role, answer.logStart, effects);
-    case 'refused':
+      return onReset(state, role, response.logStart, effects);
+    case 'rejected':
       role.phase = 'closed';
   }
 }
 
 /**
- * Compacted logs with the same epochs may hold different keys after an unclean election: a copy of either may
- * lack a record that only a lost one had replaced. So what is from before it goes, even if it agrees.
+ * After an unclean election, compacted logs with matching epochs can still differ: either may have
+ * compacted away a record whose replacement was then lost. A compacted log that predates the
+ * election is therefore copied again in full.
  */
-function mayDiffer(state: PartitionState): boolean {
+function mustRecopy(state: PartitionState): boolean {
   const { metadata, log } = state;
   if (metadata?.settings.isCompacted !== true) return false;
   return (
@@ -98,33 +101,37 @@ function mayDiffer(state: PartitionState): boolean {
   );
 }
 
-/** The leader has all of its offsets: this cut tells of no loss. */
-function copyAnew(state: PartitionState, role: Follower, effects: Effect[]): void {
+/** Empties the log. It is not reported as data loss, since the leader has all of its offsets. */
+function recopy(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { start, end: logEnd } = state.log;
-  effects.push({ kind: 'event', event: { event: 'copied-anew', leaderEpoch: role.epoch, logEnd } });
-  cutTo(state, role, start, effects);
+  effects.push({
+    kind: 'event',
+    event: { event: 'compacted-log-recopied', leaderEpoch: role.epoch, logEnd },
+  });
+  truncateTo(state, role, start, effects);
 }
 
-/** A copy of old records is of the present history too, which only this process knows. */
-function followedEpoch({ log, verifiedEpoch, copiesSince }: PartitionState): number {
-  return Math.max(agreedEpoch(verifiedEpoch, log.history), copiesSince ?? 0);
+/** The latest epoch whose history this log belongs to, even if it holds only older records. */
+function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionState): number {
+  return Math.max(agreedEpoch(verifiedEpoch, log.history), followedUncleanEpoch ?? 0);
 }
 
 /**
- * A log without records agrees with any other, but its start may be one of the lost history: the leader has given
- * offsets below it to new records. In sync without them, this replica would have them deleted everywhere once it leads.
+ * An empty log agrees with any leader, but its start offset may come from a lost history in which
+ * case the leader has reused the offsets below it. If this replica joined the ISR without those
+ * records and later led, it would delete them everywhere.
  */
-function beginsTooLate(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
+function hasStaleStart(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
   const { start, end } = state.log;
   return start === end && start > leaderStart && mayHaveMissedLoss(state, role);
 }
 
-/** Takes batches that follow on the log's end; anything else closes the stream (rule B2.9). */
+/** Appends batches that continue the log, and closes the stream on any others (rule B2.9). */
 export function onReplicated(state: PartitionState, input: Replicated, effects: Effect[]): void {
   const { role, log } = state;
   if (role.kind !== 'follower' || role.phase !== 'started') return;
   if (input.stream !== role.stream || input.leaderEpoch !== role.epoch) return;
-  // Applying a higher epoch is the promise, whatever became of the role.
+  // Once a higher epoch is applied, accept nothing from the old leader, whatever the role.
   if (state.rules.promiseStops && state.metadata?.leaderEpoch !== role.epoch) return;
   if (input.endOffset > input.baseOffset) {
     if (!continuesLog(state, input)) {
@@ -143,20 +150,20 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
   raiseWatermark(state, input.watermark, effects);
 }
 
-/** No gap, and no epoch below that of the last record: the checksums cover neither. */
+/** Checks for offset gaps and decreasing epochs, which the batch checksum does not cover. */
 function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
   const last = log.end > 0 ? epochAt(log.history, offset(log.end - 1)) : undefined;
   return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
 }
 
-/** The link to the leader is gone. What was taken stays, and is compared again at the next opening. */
+/** Marks the stream as closed. The log is kept and compared again when it reopens. */
 export function onStreamClosed(state: PartitionState, input: StreamClosed): void {
   const { role } = state;
   if (role.kind !== 'follower' || input.stream !== role.stream) return;
   if (role.phase === 'opening' || role.phase === 'started') role.phase = 'closed';
 }
 
-/** Opens the stream again, if it was waiting for the link. */
+/** Reopens a closed stream. */
 export function onLeaderReachable(
   state: PartitionState,
   input: LeaderReachable,
@@ -167,7 +174,9 @@ export function onLeaderReachable(
   openStream(state, role, effects);
 }
 
-/** Tells the leader the start and both ends; the stored one only where it counts (rule B2.1). */
+/**
+ * Reports the log's offsets, withholding the stored end until the epoch is verified (rule B2.1).
+ */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { log, rules } = state;
   const isVerified = state.verifiedEpoch >= role.epoch && log.stored >= (role.epochStart ?? 0);
@@ -183,36 +192,48 @@ export function report(state: PartitionState, role: Follower, effects: Effect[])
   });
 }
 
-function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effect[]): void {
+function onDiverged(
+  state: PartitionState,
+  role: Follower,
+  leaderEnd: EpochEnd,
+  effects: Effect[],
+): void {
   const { log, watermark } = state;
-  const point = truncationPoint(log, at);
-  // Below its watermark a compacted log lacks what only the cut part replaced: it is copied anew.
+  const point = truncationPoint(log, leaderEnd);
+  // Compaction may have removed records that only the truncated part replaced, so copy it all.
   const isCompacted = state.metadata?.settings.isCompacted === true;
   const to = isCompacted && point < watermark ? log.start : point;
-  // The leader has deleted what both may have had: nothing that it still has agrees with this log.
-  const isPassed = at.epoch === undefined && at.endOffset > log.start;
-  // What reaches beyond the leader's start was not deleted but lost: it is cut, and so kept aside.
-  const hasLost = log.end > at.endOffset && mayHoldLost(state, role);
-  if (isPassed && at.endOffset >= watermark && !hasLost)
-    return beginAnew(state, role, at.endOffset, effects);
+  // The leader has deleted every epoch that the two logs could share.
+  const hasNoCommonEpoch = leaderEnd.epoch === undefined && leaderEnd.endOffset > log.start;
+  // Records beyond the leader's log start were lost, not deleted. Truncating keeps a copy.
+  const hasLost = log.end > leaderEnd.endOffset && mayHoldLostRecords(state, role);
+  if (hasNoCommonEpoch && leaderEnd.endOffset >= watermark && !hasLost)
+    return restartLog(state, role, leaderEnd.endOffset, effects);
   if (point < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
     state.role = { kind: 'stopped', why: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
-    effects.push({ kind: 'halt', reason: 'cut-below-watermark', watermark, truncateTo: point });
+    effects.push({
+      kind: 'halt',
+      reason: 'truncation-below-watermark',
+      watermark,
+      truncateTo: point,
+    });
     return;
   }
-  // A log that is cut to its start and still begins behind all that the leader has.
-  if (point < log.start && log.end === log.start) return beginAnew(state, role, point, effects);
-  // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
+  // The log is already empty and still starts beyond the divergence point.
+  if (point < log.start && log.end === log.start) return restartLog(state, role, point, effects);
+  // Many truncations remove nothing and only lead to the next open request. Log the others.
   if (to < log.end) {
-    const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
-    const event = to < watermark ? 'committed-records-cut' : 'truncated';
-    effects.push({ kind: 'event', event: { event, ...ends } });
+    const offsets = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
+    const event = to < watermark ? 'committed-records-truncated' : 'truncated';
+    effects.push({ kind: 'event', event: { event, ...offsets } });
   }
-  cutTo(state, role, to, effects);
+  truncateTo(state, role, to, effects);
 }
 
-/** Since it last agreed with a leader there was an unclean election, or a lost quorum that may have forgotten one. */
+/**
+ * True if, after epoch `since`, there was an unclean election or a lost quorum that may hide one.
+ */
 function mayHaveMissedLoss(
   { metadata, verifiedEpoch }: PartitionState,
   { epoch }: Follower,
@@ -224,52 +245,53 @@ function mayHaveMissedLoss(
   return epochsSpanQuorumRecovery(since, epoch);
 }
 
-/** It has records from before such an election. A copy that began after it has verified nothing, and has none. */
-function mayHoldLost(state: PartitionState, role: Follower): boolean {
+/** True if the log has records from before such an election, rather than copied after it. */
+function mayHoldLostRecords(state: PartitionState, role: Follower): boolean {
   return state.log.end > state.log.start && mayHaveMissedLoss(state, role, followedEpoch(state));
 }
 
-function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
+function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
   const { log, watermark } = state;
-  // What an unclean election loses was written last, and a watermark that was read from the disk is seconds old.
-  const isKeptAside = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
+  // After an unclean election, keep records above the high watermark too. The newest records are
+  // the ones lost, and a checkpointed high watermark is seconds old.
+  const keepCopy = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
   log.end = to > log.start ? to : log.start;
   log.stored = log.stored < log.end ? log.stored : log.end;
   log.history = [...truncateEpochs(log.history, log.end)];
   if (watermark > log.end) state.watermark = log.end;
-  beginCut(state, role, effects);
-  effects.push({ kind: 'truncate', to: log.end, cuts: log.cuts, isKeptAside });
+  beginTruncation(state, role, effects);
+  effects.push({ kind: 'truncate', to: log.end, truncations: log.truncations, keepCopy });
 }
 
-/** Retention at the leader has passed this log, or a log without records begins where no batch does. */
-function reset(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
+/** Handles `reset`: the leader's retention passed this log, or an empty log starts mid-batch. */
+function onReset(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
   const { log } = state;
   const isEmpty = log.start === log.end && start !== log.end;
-  if (start > log.end || isEmpty) beginAnew(state, role, start, effects);
+  if (start > log.end || isEmpty) restartLog(state, role, start, effects);
 }
 
-/** Nothing of this log is left to agree on, or nothing was in it: it begins where the leader says (rule B2.11). */
-function beginAnew(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
+/** Discards the log and restarts it at the offset that the leader named (rule B2.11). */
+function restartLog(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
   const { log, watermark } = state;
-  // The leader no longer knows where the logs part. No copy is kept: as a rule it is all that retention let go.
-  if (mayHoldLost(state, role)) {
-    const ends = { leaderEpoch: role.epoch, logEnd: log.end, leaderStart: start, watermark };
-    effects.push({ kind: 'event', event: { event: 'dropped-after-loss', ...ends } });
+  // The divergence point is unknown. No copy is kept, since the records have usually just expired.
+  if (mayHoldLostRecords(state, role)) {
+    const offsets = { leaderEpoch: role.epoch, logEnd: log.end, leaderStart: start, watermark };
+    effects.push({ kind: 'event', event: { event: 'log-discarded', ...offsets } });
   }
   log.start = start;
   log.end = start;
-  // Until that is on the disk the log is what it was: a promise must not claim more.
+  // Until the reset is durable, an election report must not claim more than the old log had.
   log.stored = log.stored < start ? log.stored : start;
   log.history = [];
   state.watermark = start;
-  beginCut(state, role, effects);
-  effects.push({ kind: 'reset', to: start, cuts: log.cuts });
+  beginTruncation(state, role, effects);
+  effects.push({ kind: 'reset', to: start, truncations: log.truncations });
   effects.push({ kind: 'watermark', offset: start });
 }
 
-function beginCut(state: PartitionState, role: Follower, effects: Effect[]): void {
+function beginTruncation(state: PartitionState, role: Follower, effects: Effect[]): void {
   if (state.log.end === state.log.start) forgetLostEpoch(state, effects);
-  role.phase = 'cutting';
-  state.log.cuts++;
-  state.log.isCutting = true;
+  role.phase = 'truncating';
+  state.log.truncations++;
+  state.log.isTruncating = true;
 }

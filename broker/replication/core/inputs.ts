@@ -1,12 +1,12 @@
 /**
- * Everything that can happen to one replica of a partition. Time, storage progress and the answers of
- * others arrive here as data; the machine asks for nothing by itself.
+ * The inputs of the replica state machine. Time, storage progress and network responses all arrive
+ * as data.
  *
- * The driver's part of the contract:
- * - inputs are stepped one after the other, and the effects of one step are begun in order before the
- *   next step of the same partition (an append reaches the producer state before the next verdict);
- * - an answer to an effect names what it answers (`cuts`, `stream`, `proposal`, epochs), so that a
- *   late one is recognised and ignored.
+ * The driver guarantees two things:
+ * - Inputs are applied one at a time, and all effects of one step are started, in order, before the
+ *   next. An append therefore updates the producer state before the next sequence check.
+ * - The result of an effect identifies that effect (by truncation count, stream, proposal or
+ *   epoch), so that stale results can be ignored.
  */
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -17,12 +17,12 @@ import type {
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
-import type { OpenAnswer } from './effects.ts';
+import type { OpenResponse } from './effects.ts';
 import type { PartitionMetadata } from './metadata.ts';
 
 export type Input =
   | MetadataApplied
-  | PromiseAsked
+  | ReportRequested
   | Produce
   | LogStored
   | LogTruncated
@@ -32,59 +32,59 @@ export type Input =
   | FollowerOpened
   | FollowerReported
   | FollowerClosed
-  | ProposalAnswered
-  | HandOverAsked
-  | HandOverCancelled
+  | ProposalResolved
+  | TransferRequested
+  | TransferCancelled
   | LeaseChanged
   | Ticked
-  | StreamAnswered
+  | OpenResponded
   | Replicated
   | StreamClosed
   | LeaderReachable
   | Stopped;
 
 /**
- * The image's facts about the partition. A lower partition epoch is ignored (rule B3.5); an equal one
- * brings settings and registrations, which change without it.
+ * The partition's committed metadata. A lower partition epoch is ignored (rule B3.5). An equal one
+ * is applied, because topic settings and broker registrations change without raising it.
  */
 interface MetadataApplied {
   readonly kind: 'metadata';
   readonly metadata: PartitionMetadata;
 }
 
-/** A controller asks again for the answer to an open round; a successor does, or a lost answer. */
-export interface PromiseAsked {
-  readonly kind: 'promise-asked';
+/** Repeat the election report, which may have been lost or sent to a former controller. */
+export interface ReportRequested {
+  readonly kind: 'repeat-election-report';
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** Names one produce request of one partition until it is replied to. Chosen by the driver. */
+/** Identifies a produce request until it is completed. Assigned by the driver. */
 export type RequestToken = number;
 
-/** A batch that was checked (header, CRC, size) and waits for an offset. */
+/** A produce request whose batch has been validated (header, CRC, size). */
 export interface Produce {
   readonly kind: 'produce';
   readonly token: RequestToken;
   /** Number of records, at least 1. */
   readonly count: number;
   readonly acks: Acks;
-  /** Monotonic time at which the wait for the ack ends. */
+  /** The monotonic time at which the request times out. */
   readonly deadlineMs: number;
   readonly nowMs: number;
-  /** What the producer state says, judged after every earlier append of this partition. */
+  /** The result of the sequence check, which reflects every earlier append. */
   readonly verdict: ProducerVerdict;
-  /** The conditional append: refused unless the log ends here. */
+  /** For a conditional append: reject unless this is the log end offset. */
   readonly expectedOffset: Offset | undefined;
-  /** The disk is below its reserve. Checked before the append, so that it is a clean refusal. */
+  /** True if free space is below the reserve. Known before the append, so nothing is written. */
   readonly isDiskFull: boolean;
 }
 
-/** The verdict of the producer state on a batch (rules B6.2, B6.3). No producer id: `fresh`. */
+/** The result of the idempotence check (rules B6.2, B6.3). Always `fresh` without a producer ID. */
 export type ProducerVerdict =
   | { readonly kind: 'fresh' }
   | { readonly kind: 'duplicate'; readonly baseOffset: Offset; readonly endOffset: Offset }
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly code:
         | 'OUT_OF_ORDER_SEQUENCE'
         | 'PRODUCER_FENCED'
@@ -92,30 +92,30 @@ export type ProducerVerdict =
         | 'DUPLICATE_SEQUENCE';
     };
 
-/** Everything below `end` counts as stored (flushed, or written where the topic says `flush=os`). */
+/** Everything below `end` is stored: flushed, or just written if the topic has `flush=os`. */
 export interface LogStored {
   readonly kind: 'stored';
   readonly end: Offset;
-  /** How many cuts the log had had when the flush began: a flush begun before a cut says nothing. */
-  readonly cuts: number;
+  /** The truncation count when the flush began. A flush that predates a truncation is ignored. */
+  readonly truncations: number;
 }
 
-/** The cut asked for by a `truncate` or `reset` effect is durable (rule B2.8). */
+/** A `truncate` or `reset` effect is durable (rule B2.8). */
 export interface LogTruncated {
   readonly kind: 'truncated';
-  readonly cuts: number;
+  readonly truncations: number;
 }
 
-/** Retention or a record deletion moved the start of the log, never above the watermark. */
+/** Retention or a record deletion advanced the log start offset. */
 export interface LogStartMoved {
   readonly kind: 'log-start';
   readonly offset: Offset;
 }
 
-/** A write or flush failed, or bytes were found damaged: this replica takes no further part. */
+/** A write or flush failed, or corruption was found. The replica stops. */
 export interface LogFailed {
   readonly kind: 'log-failed';
-  /** Room is all that it lacks. */
+  /** True if the log is intact and only lacks disk space. */
   readonly isDiskFull?: boolean;
 }
 
@@ -125,27 +125,27 @@ export interface VerifiedEpochPersisted {
   readonly epoch: LeaderEpoch;
 }
 
-/** A follower opens (or opens again) its stream of this partition at the leader. */
+/** On a leader: a follower's request to open or reopen its stream. */
 export interface FollowerOpened {
   readonly kind: 'follower-opened';
   readonly follower: NodeId;
   readonly brokerEpoch: BrokerEpoch;
-  /** Counted by the follower; a greater one replaces a smaller one of the same incarnation. */
+  /** Assigned by the follower. Within one incarnation, a higher number replaces a lower one. */
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  /** What it has applied; a follower of an earlier version does not say. */
+  /** The partition epoch that the follower has applied. Older versions do not send it. */
   readonly partitionEpoch?: PartitionEpoch | undefined;
   /** The epoch of its last record; undefined for an empty log. */
   readonly lastEpoch: LeaderEpoch | undefined;
   readonly logEnd: Offset;
   /**
-   * Where it can be begun with here: the base of a batch, below the log's start where that lies inside
-   * the batch. Told if the follower has nothing, or less than this log keeps.
+   * The base offset of the first batch that can be sent, which may lie below the log start offset.
+   * Set by the driver if the follower is empty or behind the leader's log start.
    */
   readonly base?: Offset;
 }
 
-/** A follower tells how far it is. */
+/** On a leader: a follower's progress report. */
 export interface FollowerReported {
   readonly kind: 'follower-reported';
   readonly follower: NodeId;
@@ -153,38 +153,39 @@ export interface FollowerReported {
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly logEnd: Offset;
-  /** Undefined until its stored log has reached the epoch's start and that is durable there. */
+  /** Undefined until the follower has verified the current epoch. */
   readonly storedEnd: Offset | undefined;
-  /** What lies below is deleted there, durably. Undefined: a version that does not tell it. */
+  /** The follower's durable log start offset. Older versions do not send it. */
   readonly logStart?: Offset | undefined;
 }
 
-/** The link to a follower is gone, or it closed the stream. */
+/** On a leader: the link to a follower broke, or the follower closed its stream. */
 export interface FollowerClosed {
   readonly kind: 'follower-closed';
   readonly follower: NodeId;
-  /** Of the stream: a later incarnation counts its streams from one again. */
+  /** The incarnation that opened the stream. Stream numbers restart with each one. */
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly nowMs: number;
-  /** The follower said so itself, as one does whose disk is full. */
+  /** True if the follower closed the stream deliberately, as it does when its disk is full. */
   readonly hasLeft?: boolean;
 }
 
-/** What became of a `propose` effect. */
-export interface ProposalAnswered {
-  readonly kind: 'proposal-answered';
-  /** Of the proposal: each epoch numbers its own, and an answer may come when this replica leads the next. */
+/** The outcome of a `propose` effect. */
+export interface ProposalResolved {
+  readonly kind: 'proposal-resolved';
+  /** Proposal numbers restart in each epoch, and a response can arrive after a re-election. */
   readonly leaderEpoch: LeaderEpoch;
   readonly proposal: number;
-  readonly answer: ProposalAnswer;
+  readonly response: ProposalOutcome;
 }
 
 /**
- * `accepted`: committed as proposed; carries what the controller committed. `rejected`: definitely
- * not committed; `partitionEpoch` is the controller's own. `unknown`: it may yet be committed.
+ * - `accepted`: committed, with the resulting state.
+ * - `rejected`: definitely not committed; `partitionEpoch` is the controller's.
+ * - `unknown`: may still be committed.
  */
-export type ProposalAnswer =
+export type ProposalOutcome =
   | {
       readonly kind: 'accepted';
       readonly partitionEpoch: PartitionEpoch;
@@ -195,66 +196,60 @@ export type ProposalAnswer =
   | { readonly kind: 'rejected'; readonly partitionEpoch: PartitionEpoch }
   | { readonly kind: 'unknown' };
 
-/** A planned move: stop appending until the successor has stored everything (rule 6.5). */
-export interface HandOverAsked {
-  readonly kind: 'hand-over';
+/** A planned leadership transfer: block appends until the successor has caught up (rule 6.5). */
+export interface TransferRequested {
+  readonly kind: 'transfer';
   readonly successor: NodeId;
-  /** When the successor is not ready by then, the leader goes on appending. */
+  /** If the successor is not ready by this time, the leader resumes appending. */
   readonly deadlineMs: number;
 }
 
-interface HandOverCancelled {
-  readonly kind: 'hand-over-cancelled';
+interface TransferCancelled {
+  readonly kind: 'transfer-cancelled';
 }
 
-/** The broker's lease was granted or has run out (rule 6.7). */
+/** The broker lease was granted or has expired (rule 6.7). */
 interface LeaseChanged {
   readonly kind: 'lease';
   readonly isHeld: boolean;
 }
 
-/**
- * Time passes. The driver ticks at a steady pace and leaves out replicas that do not need it
- * (`needsTicks`).
- */
+/** A periodic timer tick, delivered only while `needsTicks` is true. */
 export interface Ticked {
   readonly kind: 'tick';
   readonly nowMs: number;
-  /**
-   * Of the time since the driver's last tick, whether or not this replica had part in it, how much
-   * this process was able to serve (rule B3.6).
-   */
+  /** The time since the node's previous tick, excluding process stalls (rule B3.6). */
   readonly ableToServeMs: number;
 }
 
-/** The leader answered an `open-stream` effect. */
-export interface StreamAnswered {
-  readonly kind: 'stream-answered';
+/** On a follower: the response to an `open-stream` effect. */
+export interface OpenResponded {
+  readonly kind: 'open-responded';
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  readonly answer: OpenAnswer;
+  readonly response: OpenResponse;
 }
 
-/** Batches from the leader, checked (CRC, contiguous, epochs not falling) and in memory (rule B2.9). */
+/** On a follower: batches from the leader, validated for CRC, offsets and epochs (rule B2.9). */
 export interface Replicated {
   readonly kind: 'replicated';
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  /** `baseOffset` = `endOffset`: no batch, the watermark alone. */
+  /** Equal to `endOffset` if the message carries only a high watermark. */
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
-  /** The epochs of these batches, each with the first offset it has here. */
+  /** The epochs of these batches, each with its first offset among them. */
   readonly epochs: EpochHistory;
   readonly watermark: Offset;
 }
 
-/** The stream to the leader is gone. It is opened again on `leader-reachable`. */
+/** On a follower: the stream has closed. It is reopened on `leader-reachable`. */
 export interface StreamClosed {
   readonly kind: 'stream-closed';
   readonly stream: number;
 }
 
-/** A stream to that node can be opened; the driver paces the attempts. */
+/** On a follower: the driver's reconnect backoff for this node has elapsed. */
 export interface LeaderReachable {
   readonly kind: 'leader-reachable';
   readonly node: NodeId;

@@ -1,38 +1,43 @@
 /**
- * Who may join the in-sync set, and the wait for a follower that nearly may.
+ * Decides which followers may join the ISR.
  *
- * Under writes that never pause, a follower that is a moment slower than the members is always just below the
- * watermark. So one that has shown that it keeps up is waited for as if it were a member (rule B1.4).
+ * Under continuous writes, a follower that is slightly slower than the ISR is always just below the
+ * high watermark and could never join. Once it has shown that it keeps up, the high watermark
+ * therefore waits for it briefly, as if it were a member (rule B1.4).
  *
- * Invariant: the watermark waits for one such follower at a time, and for one that has stopped only once.
+ * Invariant: the high watermark waits for one such follower at a time, and only once for a follower
+ * that has stalled.
  */
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { lagMs } from './lag.ts';
 import type { Leader, PartitionState, Progress } from './state.ts';
 
-/** Who stores within so long what was below the watermark keeps up; and so long it is waited for. */
-export const nearMs = 1_000;
+/** A follower keeps up if it trails the high watermark by less than this. Also the longest wait. */
+export const joinWindowMs = 1_000;
 
 type Candidate = readonly [NodeId, Progress];
 
-const nobody: readonly Candidate[] = [];
+const noCandidates: readonly Candidate[] = [];
 
-/** Followers that may join: those that have stored everything below the watermark and the epoch's start (rule B3.4). */
+/** The followers that have stored up to both the high watermark and the epoch start (rule B3.4). */
 export function joiners(state: PartitionState, leader: Leader): NodeId[] {
-  const least = state.rules.joinsAtWatermark ? Math.max(state.watermark, leader.epochStart) : 0;
+  const requiredEnd = state.rules.joinsAtWatermark
+    ? Math.max(state.watermark, leader.epochStart)
+    : 0;
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
-    if (storedEnd >= least) joining.push(node);
+    if (storedEnd >= requiredEnd) joining.push(node);
   if (joining.length < 2) return joining;
-  // Who stays comes first: a controller of an earlier version refuses one that leaves, and all that are proposed with it.
+  // Prefer replicas that a reassignment keeps. Older controllers reject the whole proposal if it
+  // adds one that is being removed.
   const staying = joining.filter((node) =>
     state.metadata?.replicas.some(({ nodeId, isLeaving }) => nodeId === node && isLeaving !== true),
   );
   return staying.length > 0 ? staying : joining;
 }
 
-/** On a tick. True if a wait has ended: the watermark may move. */
+/** Runs on each tick. Returns true if a wait has expired, so the high watermark may advance. */
 export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
   const { servedMs, awaited } = leader;
   if (awaited !== undefined && awaited.untilMs <= servedMs) {
@@ -40,25 +45,28 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
     return true;
   }
   for (const [node, progress] of candidates(state, leader)) {
-    const { chase, storedEnd = -1 } = progress;
-    if (chase !== undefined && storedEnd < chase.end) continue;
-    progress.chase = { end: state.watermark, sinceMs: servedMs };
-    const keepsUp = chase !== undefined && servedMs - chase.sinceMs < nearMs;
-    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + nearMs };
+    const { catchUp, storedEnd = -1 } = progress;
+    if (catchUp !== undefined && storedEnd < catchUp.end) continue;
+    progress.catchUp = { end: state.watermark, sinceMs: servedMs };
+    const keepsUp = catchUp !== undefined && servedMs - catchUp.sinceMs < joinWindowMs;
+    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + joinWindowMs };
   }
   return false;
 }
 
-/** Who has joined, or could not any more by reaching the watermark, is waited for no longer. */
-export function endNeedlessWait(state: PartitionState, leader: Leader): void {
+/** Stops waiting for a follower that has joined or is no longer a candidate. */
+export function endObsoleteWait(state: PartitionState, leader: Leader): void {
   const { awaited } = leader;
   if (awaited === undefined) return;
   if (!candidates(state, leader).some(([node]) => node === awaited.node))
     endWait(leader, awaited.node);
 }
 
-/** A follower that could join is there, and still has records that were deleted here. */
-export function isStartChased({ metadata, log }: PartitionState, leader: Leader): boolean {
+/** True if a connected, eligible follower outside the ISR is behind the log start offset. */
+export function isFollowerBehindLogStart(
+  { metadata, log }: PartitionState,
+  leader: Leader,
+): boolean {
   return (metadata?.replicas ?? []).some(({ nodeId, isEligible }) => {
     if (!isEligible || leader.committed.isr.includes(nodeId)) return false;
     const progress = leader.followers.get(nodeId);
@@ -68,28 +76,31 @@ export function isStartChased({ metadata, log }: PartitionState, leader: Leader)
 
 function endWait(leader: Leader, node: NodeId): void {
   leader.awaited = undefined;
-  // To have reached a watermark that stood still for it shows nothing: it is judged anew once that has moved.
+  // Reaching a high watermark that was held back proves nothing, so measure again.
   const progress = leader.followers.get(node);
-  if (progress !== undefined) progress.chase = undefined;
+  if (progress !== undefined) progress.catchUp = undefined;
 }
 
 /**
- * Followers outside the set that lack nothing but to reach the watermark: started in this epoch, eligible, and with
- * everything stored that was acknowledged at `semi-sync` before their stream opened. Joining ends a suspicion, and a
- * former holder that was emptied and let in at a low watermark would be taken for a holder again by the next election.
+ * The followers outside the ISR that only need to reach the high watermark. A candidate:
  *
- * They have also deleted what is deleted here: as the next leader one would bring it back.
- *
- * While the watermark rests below the minimum, a follower that hangs stays above it: one that lags does
- * not join, or it would leave and join for ever.
+ * - is eligible and has a started stream in this epoch;
+ * - has stored everything acknowledged at `semi-sync` before its stream opened. Joining clears
+ *   suspect status, so the next election would trust an emptied replica to hold those records;
+ * - has applied the leader's record deletions, which it would otherwise undo as the next leader;
+ * - is within the lag limit. Below min ISR the high watermark stands still, and a hung follower
+ *   above it would leave and rejoin forever.
  */
 function candidates(state: PartitionState, leader: Leader): readonly Candidate[] {
   const replicas = state.metadata?.replicas ?? [];
   const { isr } = leader.committed;
-  if (isr.length >= replicas.length) return nobody; // Asked at every report and tick: mostly all are in.
-  // Another member would decide a round without this leader, which stays eligible and may have to empty its log (rule 6.6).
-  if (predatesUncleanElection(state.verifiedEpoch, state.metadata?.uncleanEpoch)) return nobody;
-  const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
+  if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and tick.
+  // An uncleanly elected leader admits no follower until it has verified its epoch. That follower could
+  // decide an election without this replica, which stays eligible yet may have to empty its log
+  // (rule 6.6).
+  if (predatesUncleanElection(state.verifiedEpoch, state.metadata?.uncleanEpoch))
+    return noCandidates;
+  const maxLagMs = state.metadata?.settings.maxLagTimeMs ?? Infinity;
   const found: Candidate[] = [];
   for (const { nodeId, isEligible } of replicas) {
     if (!isEligible || nodeId === state.self || isr.includes(nodeId)) continue;
@@ -98,7 +109,7 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
     const { storedEnd, joinsAt, logStart } = progress;
     if (storedEnd < joinsAt && state.rules.joinsWithAcknowledged) continue;
     if (logStart < state.log.start) continue;
-    if (lagMs(state, leader, nodeId) > lagMax) continue;
+    if (lagMs(state, leader, nodeId) > maxLagMs) continue;
     found.push([nodeId, progress]);
   }
   return found;

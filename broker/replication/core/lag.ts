@@ -1,61 +1,61 @@
 /**
- * How far behind a follower is, in time (rules B3.4, B3.6).
+ * Tracks follower lag in time, which decides ISR membership (rules B3.4, B3.6).
  *
- * A follower is caught up as of `t` once it has stored all that the leader had at `t`. The clock is
- * time in which the leader was able to serve: a leader that was paused would otherwise find everybody
- * behind on its first tick, throw them all out, and then die as the only member.
+ * A follower is caught up as of time `t` once it has stored everything the leader had at `t`. Lag
+ * is measured in *serving time*, which excludes the leader's own stalls. Otherwise a paused leader
+ * would wake up, find every follower behind and shrink the ISR to itself.
  *
- * A follower without a stream is not caught up, whatever it had stored: it may have found damage in its
- * log and wait to be let go, and where nothing is written nothing else would show it.
+ * A follower without a stream lags whatever it has stored. It may have found corruption and be
+ * waiting to leave the ISR, which nothing else would reveal on an idle partition.
  *
- * What an operator is told goes by the node's clock instead, and decides nothing: served time stands still
- * while there are no ticks, as for a follower that is away and out of the in-sync set.
+ * The lag shown to operators uses the node's clock instead, because serving time stands still while
+ * a partition gets no ticks.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { Leader, Mark, PartitionState, Progress } from './state.ts';
+import type { LagSample, Leader, PartitionState, Progress } from './state.ts';
 
 /**
- * So many marks are spread over the time that a member may lag, and a lag is overstated by the time between two.
- * With one alone, set when the last is reached, a follower would be removed for half of what it may lag.
+ * Log end samples kept per follower, spread over the lag limit. Lag is overstated by at most their
+ * spacing. With a single sample, a follower could be removed at half the limit.
  */
-const marksMax = 8;
+const maxSamples = 8;
 
-export const noMarks: readonly Mark[] = [];
+export const noSamples: readonly LagSample[] = [];
 
-/** Moves each follower's caught-up time along. Once per tick, so times are exact to a tick. */
+/** Advances each follower's caught-up time. Runs once per tick. */
 export function updateLag(state: PartitionState, leader: Leader): void {
   const { end } = state.log;
   const { servedMs, nowMs } = leader;
-  const apartMs = (state.metadata?.settings.lagTimeMaxMs ?? Infinity) / marksMax;
+  const spacingMs = (state.metadata?.settings.maxLagTimeMs ?? Infinity) / maxSamples;
   for (const progress of leader.followers.values()) {
     if (progress.phase === 'closed' && state.rules.lagsWithoutStream) continue;
     if ((progress.storedEnd ?? -1) >= end) {
       progress.caughtUpMs = servedMs;
       progress.behindSinceMs = undefined;
-      progress.marks = noMarks;
+      progress.samples = noSamples;
       continue;
     }
-    // Not since the tick before: a partition at rest has none.
+    // Count from now, not from the previous tick, since an idle partition has none.
     progress.behindSinceMs ??= nowMs;
-    passMarks(progress);
-    const { marks } = progress;
-    const dueMs = (marks.at(-1)?.servedMs ?? -Infinity) + apartMs;
-    if (marks.length < marksMax && dueMs <= servedMs)
-      progress.marks = [...marks, { end, servedMs, nowMs }];
+    consumeSamples(progress);
+    const { samples } = progress;
+    const dueMs = (samples.at(-1)?.servedMs ?? -Infinity) + spacingMs;
+    if (samples.length < maxSamples && dueMs <= servedMs)
+      progress.samples = [...samples, { end, servedMs, nowMs }];
   }
 }
 
-function passMarks(progress: Progress): void {
-  const { marks, storedEnd = -1, behindSinceMs: sinceMs = -Infinity } = progress;
-  const reached = marks.findLast(({ end }) => end <= storedEnd);
+function consumeSamples(progress: Progress): void {
+  const { samples, storedEnd = -1, behindSinceMs: sinceMs = -Infinity } = progress;
+  const reached = samples.findLast(({ end }) => end <= storedEnd);
   if (reached === undefined) return;
   progress.caughtUpMs = reached.servedMs;
   progress.behindSinceMs = Math.max(sinceMs, reached.nowMs);
-  progress.marks = marks.filter(({ end }) => end > storedEnd);
+  progress.samples = samples.filter(({ end }) => end > storedEnd);
 }
 
-/** For how long a member has lacked something that the leader had, or has had no stream. */
+/** For how long a follower has been behind the leader or without a stream. */
 export function lagMs(state: PartitionState, leader: Leader, node: NodeId): number {
   const progress = leader.followers.get(node);
   // A member that never opened a stream in this epoch lags since the epoch began.
@@ -65,13 +65,15 @@ export function lagMs(state: PartitionState, leader: Leader, node: NodeId): numb
   return leader.servedMs - progress.caughtUpMs;
 }
 
-/** Also by an earlier stream: a follower reports once its opening is answered, which may be lost with the first batch. */
+/**
+ * Falls back to the previous stream's stored end, since a new stream may fail before any report.
+ */
 export function lastStored(leader: Leader, node: NodeId): Offset | undefined {
   const progress = leader.followers.get(node);
   return progress?.storedEnd ?? progress?.stuckAt;
 }
 
-/** By the node's clock, since when a follower lacks something or has no stream; undefined: for less than a tick. */
+/** The node time since which a follower is behind or disconnected; undefined if under a tick. */
 export function behindSinceMs(state: PartitionState, progress: Progress): number | undefined {
   const hasAll = progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end;
   return hasAll ? undefined : progress.behindSinceMs;

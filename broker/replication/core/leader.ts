@@ -1,23 +1,28 @@
 /**
- * The leader: orders appends, learns what its followers have stored, and moves the watermark.
+ * The leader role: its start and end, its timers, and committed changes to its ISR.
  *
- * Invariants: (1) at most one role per epoch, taken once; (2) the watermark and every ack rest on
- * reports made in this epoch at or above its start; (3) whatever waits at step-down is answered as
- * maybe written, and is never judged again under a later epoch (rules B1.5, B1.11).
+ * Invariants:
+ * - A replica leads each epoch at most once.
+ * - The high watermark and acknowledgements count only follower reports made in this epoch, at or
+ *   above its start offset.
+ * - Requests pending at step-down fail as `maybe-written` and are never completed in a later epoch
+ *   (rules B1.5, B1.11).
  */
+
+import { sameMembers } from '../../../proto/model/ids.ts';
 import type { Effect } from './effects.ts';
-import { maybeFinishHandOver } from './hand-over.ts';
-import type { Ticked } from './inputs.ts';
-import { awaitJoiners, endNeedlessWait } from './joining.ts';
+import type { ProposalResolved, Ticked } from './inputs.ts';
+import { awaitJoiners, endObsoleteWait } from './joining.ts';
 import { updateLag } from './lag.ts';
+import { maybeReportTransferReady } from './leadership-transfer.ts';
 import type { PartitionMetadata } from './metadata.ts';
-import { maybePropose, onProposalTick } from './proposals.ts';
-import type { Leader, PartitionState } from './state.ts';
+import { maybePropose, onProposalTick, pauseProposals, reaffirm } from './proposals.ts';
+import type { CommittedIsr, Leader, PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 import { completeWaiters, expireWaiters, failAll, failQueue } from './waiters.ts';
 import { advanceWatermark } from './watermark.ts';
 
-/** Takes the lead of the metadata's epoch, from what this replica has. */
+/** Starts leading the metadata's epoch from the current log end offset. */
 export function becomeLeader(
   state: PartitionState,
   metadata: PartitionMetadata,
@@ -31,8 +36,10 @@ export function becomeLeader(
     nowMs: 0,
     servedMs: 0,
     followers: new Map(),
-    unheard: metadata.replicas.map(({ nodeId }) => nodeId).filter((node) => node !== state.self),
-    droppedUntil: metadata.partitionEpoch,
+    neverOpened: metadata.replicas
+      .map(({ nodeId }) => nodeId)
+      .filter((node) => node !== state.self),
+    lastRemovalEpoch: metadata.partitionEpoch,
     awaited: undefined,
     committed: {
       partitionEpoch: metadata.partitionEpoch,
@@ -45,12 +52,12 @@ export function becomeLeader(
       acknowledgedEnd: epochStart,
       usedMs: 0,
       degradedUntil: undefined,
-      outlasted: undefined,
+      firstExpired: undefined,
     },
     waiting: { leader: [], semiSync: [], all: [] },
-    weakEnd: epochStart,
-    handOver: undefined,
-    hasHandedOver: false,
+    soloAckEnd: epochStart,
+    transfer: undefined,
+    hasReportedReady: false,
     proposals: 0,
     proposeAfterMs: 0,
   };
@@ -67,15 +74,15 @@ export function becomeLeader(
   advance(state, role, effects);
 }
 
-/** Everything that a report, a flush or a committed change may have made possible. */
+/** Advances the high watermark and whatever waits on it, after a report, flush or ISR change. */
 export function advance(state: PartitionState, leader: Leader, effects: Effect[]): void {
-  endNeedlessWait(state, leader);
+  endObsoleteWait(state, leader);
   advanceWatermark(state, leader, effects);
   completeWaiters(state, leader, effects);
-  if (leader.handOver !== undefined) maybeFinishHandOver(state, leader, effects);
+  if (leader.transfer !== undefined) maybeReportTransferReady(state, leader, effects);
 }
 
-/** Ends the lead. The log stays as it is; the next leader's history says what to cut. */
+/** Stops leading. The log is left as it is; the next leader's history decides any truncation. */
 export function stepDown(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting } = leader;
   const unacknowledged = waiting.leader.length + waiting.semiSync.length + waiting.all.length;
@@ -96,15 +103,15 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
   });
 }
 
-/** Timeouts, lag and proposals that wait to be asked again. */
+/** Expires timeouts, updates follower lag and retries proposals. */
 export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): void {
   if (state.role.kind !== 'leader') return;
   const leader = state.role;
   const passedMs = state.rules.countsServedTime ? tick.ableToServeMs : tick.nowMs - leader.nowMs;
   leader.nowMs = tick.nowMs;
   leader.servedMs += passedMs;
-  if (leader.handOver !== undefined && leader.handOver.deadlineMs <= tick.nowMs) {
-    leader.handOver = undefined;
+  if (leader.transfer !== undefined && leader.transfer.deadlineMs <= tick.nowMs) {
+    leader.transfer = undefined;
   }
   expireWaiters(state, leader, effects);
   updateLag(state, leader);
@@ -113,21 +120,21 @@ export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): 
   maybePropose(state, leader, effects);
 }
 
-/** Without the lease nothing is promised at levels that rest on nobody else (rule 6.7). */
+/** Losing the lease fails pending acks=leader requests, which no follower confirms (rule 6.7). */
 export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: Effect[]): void {
   state.isLeaseHeld = isHeld;
   if (isHeld || state.role.kind !== 'leader' || !state.rules.needsLease) return;
   failQueue(state.role.waiting.leader, 'LEASE_LOST', effects);
 }
 
-/** Whether ticks can change anything: false for an idle replica, which then costs nothing. */
+/** False if a tick could change nothing, so that idle partitions cost no CPU. */
 export function needsTicks(state: PartitionState): boolean {
   if (state.role.kind !== 'leader') return false;
-  const { waiting, pending, committed, followers, handOver, awaited } = state.role;
+  const { waiting, pending, committed, followers, transfer, awaited } = state.role;
   if (waiting.leader.length + waiting.semiSync.length + waiting.all.length > 0) return true;
-  if (pending !== undefined || handOver !== undefined || awaited !== undefined) return true;
+  if (pending !== undefined || transfer !== undefined || awaited !== undefined) return true;
   if (committed.semiSyncMembers.length > 0) return true;
-  // Who is out may join while it has a stream. Until it opens one, however long it is away, nothing is due.
+  // A follower outside the ISR matters only while it has a stream and so might join.
   for (const [node, { phase }] of followers)
     if (phase !== 'closed' && !committed.isr.includes(node)) return true;
   for (const node of committed.isr) {
@@ -136,4 +143,62 @@ export function needsTicks(state: PartitionState): boolean {
     if (progress?.storedEnd !== state.log.end || progress.phase === 'closed') return true;
   }
   return false;
+}
+
+/**
+ * Handles the outcome of the pending ISR proposal.
+ *
+ * The maximal ISR must cover every set that is or may become committed. A definite rejection
+ * therefore withdraws the proposal, but an unknown outcome does not (rule B3.2). An acceptance
+ * whose partition epoch is not newer than the known one is stale (rule B3.5).
+ */
+export function onProposalResolved(
+  state: PartitionState,
+  input: ProposalResolved,
+  effects: Effect[],
+): void {
+  const leader = state.role;
+  if (leader.kind !== 'leader' || input.leaderEpoch !== leader.epoch) return;
+  const { pending, committed } = leader;
+  if (pending === undefined || pending.proposal.proposal !== input.proposal) return;
+  const { response } = input;
+  if (response.kind === 'accepted') {
+    if (response.partitionEpoch <= committed.partitionEpoch && state.rules.ignoresOlder) return;
+    adoptCommitted(state, leader, response, effects);
+    maybePropose(state, leader, effects);
+    return advance(state, leader, effects);
+  }
+  pauseProposals(leader);
+  if (response.kind === 'unknown') {
+    pending.outcome = 'unknown';
+  } else if (response.partitionEpoch > committed.partitionEpoch) {
+    // The controller is ahead, perhaps by an earlier attempt of this very change.
+    pending.outcome = 'outdated';
+  } else if (pending.isUncertain) {
+    reaffirm(state, leader, effects);
+  } else {
+    leader.pending = undefined;
+    advance(state, leader, effects);
+  }
+}
+
+/** Adopts the sets of a newer partition epoch. No older proposal can be committed after it. */
+export function adoptCommitted(
+  state: PartitionState,
+  leader: Leader,
+  committed: CommittedIsr,
+  effects: Effect[],
+): void {
+  const { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas } = committed;
+  const before = leader.committed;
+  leader.committed = { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas };
+  leader.pending = undefined;
+  // Transfers and reassignments raise the partition epoch without changing the sets.
+  if (!sameMembers(before.isr, isr) || !sameMembers(before.semiSyncMembers, semiSyncMembers))
+    effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
+  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
+  if (isr.length < minIsr && state.rules.tellsBelowMinimum) {
+    // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule B1.6).
+    failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
+  }
 }

@@ -1,8 +1,8 @@
 /**
- * What the local log says of itself: flushes, cuts, retention, failure.
+ * Handles notifications from the local log: flushes, truncations, retention and failures.
  *
- * Invariant: only the stored end counts anywhere outside this replica, and a flush says nothing of
- * bytes that a later cut removed.
+ * Invariant: only the stored end counts toward commits and elections, and a flush that began before
+ * a truncation never advances it.
  */
 
 import { trimEpochs } from '../../storage/core/epoch-history.ts';
@@ -22,10 +22,9 @@ import { leaveRole, waitsToLead } from './roles.ts';
 import type { PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 
-/** More of the log is stored. */
 export function onLogStored(state: PartitionState, input: LogStored, effects: Effect[]): void {
   const { log, role } = state;
-  if (input.cuts !== log.cuts || input.end <= log.stored) return;
+  if (input.truncations !== log.truncations || input.end <= log.stored) return;
   log.stored = input.end < log.end ? input.end : log.end;
   if (role.kind === 'leader') {
     maybeVerify(state, role.epoch, role.epochStart, effects);
@@ -36,13 +35,13 @@ export function onLogStored(state: PartitionState, input: LogStored, effects: Ef
   }
 }
 
-/** The verified epoch is durable: reports made under it count from here on. */
+/** Once the verified epoch is durable, this replica's stored end starts to count. */
 export function onVerifiedEpochPersisted(
   state: PartitionState,
   input: VerifiedEpochPersisted,
   effects: Effect[],
 ): void {
-  // One above what is being made durable was forgotten on its way to the disk.
+  // An epoch above `persistingEpoch` was reset while its write was in flight.
   if (input.epoch <= state.verifiedEpoch || input.epoch > state.persistingEpoch) return;
   state.verifiedEpoch = input.epoch;
   const { role } = state;
@@ -52,23 +51,23 @@ export function onVerifiedEpochPersisted(
   } else if (role.kind === 'follower' && role.phase === 'started') report(state, role, effects);
 }
 
-/** A cut is durable. A follower asks again whether the logs agree (rule B2.3); who was elected meanwhile leads. */
+/** After a durable truncation, a follower reopens (rule B2.3) and an elected replica leads. */
 export function onLogTruncated(
   state: PartitionState,
   input: LogTruncated,
   effects: Effect[],
 ): void {
   const { log, role, metadata } = state;
-  if (input.cuts !== log.cuts) return;
-  log.isCutting = false;
-  // Of an empty log nothing is left to be stored.
+  if (input.truncations !== log.truncations) return;
+  log.isTruncating = false;
+  // An empty log is fully stored.
   if (log.end === log.start)
-    onLogStored(state, { kind: 'stored', end: log.end, cuts: log.cuts }, effects);
-  if (role.kind === 'follower' && role.phase === 'cutting') openStream(state, role, effects);
+    onLogStored(state, { kind: 'stored', end: log.end, truncations: log.truncations }, effects);
+  if (role.kind === 'follower' && role.phase === 'truncating') openStream(state, role, effects);
   if (metadata !== undefined && waitsToLead(state)) becomeLeader(state, metadata, effects);
 }
 
-/** Retention never passes the watermark (rule B2.11); a later start would hide unread records. */
+/** Advances the log start offset, but never past the high watermark (rule B2.11). */
 export function onLogStartMoved(
   state: PartitionState,
   input: LogStartMoved,
@@ -81,10 +80,10 @@ export function onLogStartMoved(
   if (role.kind === 'follower' && role.phase === 'started') report(state, role, effects);
 }
 
-/** The log can no longer be trusted. What was pushed or waits may be written elsewhere. */
+/** Stops the replica. A leader resigns, and its pending writes fail as `maybe-written`. */
 export function onLogFailed(state: PartitionState, input: LogFailed, effects: Effect[]): void {
   const { role } = state;
-  const isElected = role.kind === 'leader' || (role.kind === 'promised' && waitsToLead(state));
+  const isElected = role.kind === 'leader' || (role.kind === 'electing' && waitsToLead(state));
   const epoch = isElected ? role.epoch : undefined;
   leaveRole(state, effects);
   state.role = { kind: 'stopped', why: 'log-failed', isDiskFull: input.isDiskFull === true };
@@ -94,8 +93,8 @@ export function onLogFailed(state: PartitionState, input: LogFailed, effects: Ef
 }
 
 /**
- * A replica whose log has failed takes no role, and still hears what is committed: a promise that it gave
- * before may have it elected, and nobody else leads until it resigns.
+ * A replica with a failed log takes no role but still follows the metadata. An earlier election
+ * report can get it elected, and the partition then has no working leader until it resigns.
  */
 export function onMetadataAfterFailure(
   state: PartitionState,

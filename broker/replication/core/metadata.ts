@@ -1,29 +1,28 @@
-/** What the controllers have committed about one partition, as the broker's image tells it. */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, PartitionEpoch } from '../../../proto/model/offset.ts';
 
-/** The committed facts of one partition. A greater `partitionEpoch` replaces a smaller one. */
+/** The committed metadata of one partition. A higher `partitionEpoch` supersedes a lower one. */
 export interface PartitionMetadata {
-  /** Undefined: an election round is open and applying this is the promise (rule 6.5). */
+  /** Undefined while an election is open. Applying that fences the previous leader (rule 6.5). */
   readonly leader: NodeId | undefined;
-  /** Rises with each round. Never goes back. */
+  /** Increases with each election. */
   readonly leaderEpoch: LeaderEpoch;
-  /** Rises with each change of the partition. Never goes back. */
+  /** Increases with each change to the partition. */
   readonly partitionEpoch: PartitionEpoch;
   /** The assigned replicas in preference order. */
   readonly replicas: readonly ReplicaMetadata[];
-  /** The committed in-sync set. Holds the leader where there is one. */
+  /** The committed ISR. It includes the leader, if there is one. */
   readonly isr: readonly NodeId[];
   /**
-   * The eligible leader replicas, in which a suspect replica looks for itself. A leader does not look at them: it
-   * could not tell a member from a former one (rule B1.2).
+   * The eligible leader replicas. Only a suspect replica reads this, to look for itself. A leader
+   * cannot know whether its copy is current, and relies on rule B1.2 instead.
    */
   readonly elr: readonly NodeId[];
-  /** Everybody who may hold a record acknowledged at `semi-sync`; empty: the level is not in use. */
+  /** Every replica that may hold a record acknowledged at `semi-sync`. Empty if that is unused. */
   readonly semiSyncMembers: readonly NodeId[];
-  /** The k that election rounds count with. Below `settings.semiSyncReplicas` until settled. */
+  /** The k that elections use. May differ from `settings.semiSyncReplicas` until settled. */
   readonly semiSyncReplicas: number;
-  /** The latest epoch whose leader was elected uncleanly: followers may cut below their watermark. */
+  /** The epoch of the latest unclean election, which permits truncating committed records. */
   readonly uncleanEpoch: LeaderEpoch | undefined;
   readonly settings: PartitionSettings;
 }
@@ -31,23 +30,23 @@ export interface PartitionMetadata {
 /** One assigned replica. */
 export interface ReplicaMetadata {
   readonly nodeId: NodeId;
-  /** The incarnation that is registered. A stream of another one is refused (rule B3.3). */
+  /** The registered incarnation. Streams from an earlier one are rejected (rule B3.3). */
   readonly brokerEpoch: BrokerEpoch;
-  /** False: fenced or shutting down, must not be proposed for the in-sync set. */
+  /** False if the replica may not join the ISR, as when its broker is fenced or shutting down. */
   readonly isEligible: boolean;
-  /** A reassignment that has nothing more to add drops it. */
+  /** True if a reassignment has finished adding replicas and is removing this one. */
   readonly isLeaving?: boolean;
 }
 
-/** The topic's settings as far as they decide anything here. */
+/** The topic settings that affect replication. */
 export interface PartitionSettings {
   readonly minInsyncReplicas: number;
-  /** The k that is wanted. Acks need at least this many; 0 refuses the level. */
+  /** The configured k: how many replicas must store a `semi-sync` write. 0 disables the level. */
   readonly semiSyncReplicas: number;
   readonly semiSyncTimeoutMs: number;
   readonly semiSyncOnTimeout: 'fail' | 'degrade';
-  /** A follower further behind than this, in time the leader could serve, leaves the in-sync set. */
-  readonly lagTimeMaxMs: number;
-  /** Replicas compact by themselves: what lies below a watermark differs between them. */
+  /** A follower that lags by more than this much serving time leaves the ISR. */
+  readonly maxLagTimeMs: number;
+  /** Replicas compact independently, so their logs can differ even below the high watermark. */
   readonly isCompacted?: boolean;
 }

@@ -1,9 +1,9 @@
 /**
- * A produce request: refuse it before anything is written, or give it offsets and let it wait.
+ * Handles a produce request: rejects it before anything is written, or assigns its offsets and
+ * queues it for acknowledgement.
  *
- * Order of the decisions: deduplication comes before every other refusal (rule 6.9). A retry
- * whose first attempt was written must never hear `not-written`, whatever has happened since.
- * Invariant: a refusal says `not-written` only if no attempt of this batch is in the log here.
+ * Deduplication comes before every other check (rule 6.9), so the leader reports `not-written` only
+ * if no attempt of the batch is in its log.
  */
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
@@ -11,37 +11,41 @@ import { type Offset, offsetAfter } from '../../../proto/model/offset.ts';
 import { lastEpoch } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { Produce } from './inputs.ts';
-import { mayBeReplaced } from './lease-cover.ts';
+import { mayBeReplaced } from './leadership-transfer.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 import { acknowledge, completeWaiters, enqueue } from './waiters.ts';
 
-/** Takes one batch. The hot path: two small objects for a fresh one. */
+/** Handles one batch. This is the hot path: a new batch allocates just two small objects. */
 export function onProduce(state: PartitionState, produce: Produce, effects: Effect[]): void {
   const { role } = state;
   const { verdict } = produce;
-  if (role.kind !== 'leader') return refuse(produce, 'NOT_LEADER', effects);
+  if (role.kind !== 'leader') return reject(produce, 'NOT_LEADER', effects);
   role.nowMs = produce.nowMs;
   if (verdict.kind === 'duplicate') {
-    const early = state.rules.deduplicatesFirst ? undefined : refusal(state, role, produce);
-    if (early !== undefined) return refuse(produce, early, effects);
+    const early = state.rules.deduplicatesFirst ? undefined : checkProduce(state, role, produce);
+    if (early !== undefined) return reject(produce, early, effects);
     return awaitDuplicate(state, produce, verdict, effects);
   }
-  const code = refusal(state, role, produce);
-  if (code !== undefined) return refuse(produce, code, effects);
+  const code = checkProduce(state, role, produce);
+  if (code !== undefined) return reject(produce, code, effects);
   append(state, role, produce, effects);
 }
 
-/** Why a batch is not appended, or undefined. All of these are definite. */
-function refusal(state: PartitionState, leader: Leader, produce: Produce): ErrorCode | undefined {
+/** Returns the error that prevents the append, if any. */
+function checkProduce(
+  state: PartitionState,
+  leader: Leader,
+  produce: Produce,
+): ErrorCode | undefined {
   const { acks, verdict } = produce;
   const settings = state.metadata?.settings;
-  if (verdict.kind === 'refused') return verdict.code;
-  if (leader.handOver !== undefined) return 'LEADER_NOT_AVAILABLE';
+  if (verdict.kind === 'rejected') return verdict.code;
+  if (leader.transfer !== undefined) return 'LEADER_NOT_AVAILABLE';
   if (lacksLease(state, acks)) return 'LEASE_LOST';
-  if (mayBeReplaced(leader) && isWeak(state, acks)) return 'LEADER_NOT_AVAILABLE';
+  if (mayBeReplaced(leader) && mayAckAlone(state, acks)) return 'LEADER_NOT_AVAILABLE';
   if (acks === 'semi-sync' && settings?.semiSyncReplicas === 0) return 'SEMI_SYNC_OFF';
-  if (acks === 'all' && isBelowMinimum(state, leader)) return 'NOT_ENOUGH_REPLICAS';
+  if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';
   if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.end) {
     return 'OFFSET_MISMATCH';
   }
@@ -53,73 +57,78 @@ function append(state: PartitionState, leader: Leader, produce: Produce, effects
   const { token } = produce;
   const baseOffset = log.end;
   const endOffset = offsetAfter(baseOffset, produce.count);
-  // The history begins an epoch with its first record, so it stays a pure function of the log and no
-  // record can be there without its epoch (rule B1.9).
+  // An epoch enters the history with its first record. The history thus stays a pure function of
+  // the log, and no record exists without its epoch (rule B1.9).
   if (state.rules.beginsEpoch && lastEpoch(log) !== leader.epoch) {
     log.history.push({ epoch: leader.epoch, startOffset: baseOffset });
   }
   log.end = endOffset;
   effects.push({ kind: 'append', token, baseOffset, endOffset, leaderEpoch: leader.epoch });
-  awaitLevel(state, produce, { baseOffset, endOffset }, effects);
+  awaitAcks(state, produce, { baseOffset, endOffset }, effects);
   if (produce.acks === 'semi-sync') maybePropose(state, leader, effects);
 }
 
-/** The batch is here already: it is answered with its first offset, once the asked level holds. */
+/** Acknowledges a duplicate with its original offsets, once it meets the requested acks level. */
 function awaitDuplicate(
   state: PartitionState,
   produce: Produce,
-  at: Place,
+  range: OffsetRange,
   effects: Effect[],
 ): void {
   const leader = state.role;
   if (leader.kind !== 'leader') return;
   const { acks, token } = produce;
-  // A question may name any offset, and nothing waits beyond the log: its time would run before a record is there,
-  // and no follower could have what it names.
-  const isBeyond = at.endOffset > state.log.end;
+  // `awaitAcks` may name any offset. Never wait beyond the log end: the timeout would run before
+  // the record exists, and no follower could store it.
+  const isBeyond = range.endOffset > state.log.end;
   const code =
-    levelUnreachable(state, leader, acks) ?? (isBeyond ? 'SEMI_SYNC_TIMEOUT' : undefined);
+    checkAcksReachable(state, leader, acks) ?? (isBeyond ? 'SEMI_SYNC_TIMEOUT' : undefined);
   if (code !== undefined) {
     const result = { kind: 'failed', code, outcome: 'maybe-written' } as const;
     effects.push({ kind: 'reply', token, result });
     return;
   }
   if (!state.rules.duplicatesWait) {
-    return acknowledge(state, { token, ...at, isDuplicate: true }, false, effects);
+    return acknowledge(state, { token, ...range, isDuplicate: true }, false, effects);
   }
-  awaitLevel(state, produce, at, effects);
+  awaitAcks(state, produce, range, effects);
   completeWaiters(state, leader, effects);
   if (acks === 'semi-sync') maybePropose(state, leader, effects);
 }
 
-interface Place {
+interface OffsetRange {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
 }
 
-/** Why an ack at this level cannot come at present, for a batch that was written before. */
-function levelUnreachable(
+/** Returns why an already written batch cannot currently meet `acks`, if it cannot. */
+function checkAcksReachable(
   state: PartitionState,
   leader: Leader,
   acks: Acks,
 ): ErrorCode | undefined {
   if (lacksLease(state, acks)) return 'LEASE_LOST';
-  if (mayBeReplaced(leader) && isWeak(state, acks)) return 'LEADER_NOT_AVAILABLE';
+  if (mayBeReplaced(leader) && mayAckAlone(state, acks)) return 'LEADER_NOT_AVAILABLE';
   const k = state.metadata?.settings.semiSyncReplicas;
   if (acks === 'semi-sync' && k === 0) return 'SEMI_SYNC_OFF';
-  // It has had its time. Waiting again, it would hold up the other partitions of its producer again.
-  if (acks === 'semi-sync' && !isWeak(state, acks) && leader.committed.isr.length < (k ?? 0))
+  // The batch has already waited once. Waiting again would stall its producer's other partitions.
+  if (acks === 'semi-sync' && !mayAckAlone(state, acks) && leader.committed.isr.length < (k ?? 0))
     return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
-  if (acks === 'all' && isBelowMinimum(state, leader)) return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
+  if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
   return undefined;
 }
 
-function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects: Effect[]): void {
+function awaitAcks(
+  state: PartitionState,
+  produce: Produce,
+  range: OffsetRange,
+  effects: Effect[],
+): void {
   const leader = state.role;
   if (leader.kind !== 'leader') return;
   const { token, acks, deadlineMs, nowMs } = produce;
   const isDuplicate = produce.verdict.kind === 'duplicate';
-  const { baseOffset, endOffset } = at;
+  const { baseOffset, endOffset } = range;
   const waiter: Waiter = {
     token,
     baseOffset,
@@ -128,7 +137,7 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
     degradeAtMs: Infinity,
     isDuplicate,
   };
-  if (isWeak(state, acks) && endOffset > leader.weakEnd) leader.weakEnd = endOffset;
+  if (mayAckAlone(state, acks) && endOffset > leader.soloAckEnd) leader.soloAckEnd = endOffset;
   switch (acks) {
     case 'none':
       return acknowledge(state, waiter, false, effects);
@@ -138,39 +147,39 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
       return enqueue(leader.waiting.all, waiter);
     case 'semi-sync': {
       leader.semiSync.usedMs = leader.servedMs;
-      return enqueue(leader.waiting.semiSync, withLevelTime(state, waiter, nowMs));
+      return enqueue(leader.waiting.semiSync, withSemiSyncTimeout(state, waiter, nowMs));
     }
   }
 }
 
-/** Whether the ack may come though no follower has the batch. */
-function isWeak({ metadata }: PartitionState, acks: Acks): boolean {
+/** True if the batch may be acknowledged before any follower has it. */
+function mayAckAlone({ metadata }: PartitionState, acks: Acks): boolean {
   return acks === 'semi-sync' ? metadata?.settings.semiSyncOnTimeout === 'degrade' : acks !== 'all';
 }
 
-/** The topic says how long `semi-sync` may take, and what happens then. */
-function withLevelTime(state: PartitionState, waiter: Waiter, nowMs: number): Waiter {
+/** Applies the topic's semi-sync timeout, which either degrades or fails the request. */
+function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: number): Waiter {
   const settings = state.metadata?.settings;
   if (settings === undefined) return waiter;
-  const levelMs = nowMs + settings.semiSyncTimeoutMs;
-  if (settings.semiSyncOnTimeout === 'degrade') return { ...waiter, degradeAtMs: levelMs };
-  return levelMs < waiter.deadlineMs ? { ...waiter, deadlineMs: levelMs } : waiter;
+  const timeoutAtMs = nowMs + settings.semiSyncTimeoutMs;
+  if (settings.semiSyncOnTimeout === 'degrade') return { ...waiter, degradeAtMs: timeoutAtMs };
+  return timeoutAtMs < waiter.deadlineMs ? { ...waiter, deadlineMs: timeoutAtMs } : waiter;
 }
 
-/** Levels that rest on nobody else need the lease (rule 6.7). */
+/** Levels that involve no follower depend on the lease (rule 6.7). */
 function lacksLease({ isLeaseHeld, rules }: PartitionState, acks: Acks): boolean {
   return rules.needsLease && !isLeaseHeld && (acks === 'none' || acks === 'leader');
 }
 
-/** Writes at `all` are refused at present. */
-export function isBelowMinimum(state: PartitionState, leader: Leader): boolean {
-  const minimum = state.metadata?.settings.minInsyncReplicas ?? 1;
-  return state.rules.refusesBelowMinimum && leader.committed.isr.length < minimum;
+/** True while acks=all writes are rejected. */
+export function isBelowMinIsr(state: PartitionState, leader: Leader): boolean {
+  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
+  return state.rules.refusesBelowMinimum && leader.committed.isr.length < minIsr;
 }
 
-function refuse(produce: Produce, code: ErrorCode, effects: Effect[]): void {
+function reject(produce: Produce, code: ErrorCode, effects: Effect[]): void {
   const { token } = produce;
-  // It is in the log already, and only its place is forgotten.
+  // DUPLICATE_SEQUENCE means that the batch was written, but its offset is no longer known.
   const outcome = code === 'DUPLICATE_SEQUENCE' ? 'maybe-written' : 'not-written';
   const result = { kind: 'failed', code, outcome } as const;
   effects.push({ kind: 'reply', token, result });

@@ -1,20 +1,20 @@
 /**
- * What a leader knows of each follower: one verified opening, then reports of that stream alone.
+ * The leader's tracking of each follower: a validated open request, then that stream's reports.
  *
- * Invariant (rule B1.3): an end counts only if it was reported under the present leader epoch, by the
- * stream of the incarnation whose opening agreed with this log, and is not beyond what is here.
+ * Invariant (rule B1.3): an offset counts only if it was reported in the current leader epoch, on
+ * the stream and by the incarnation whose log matched the leader's, and is within the leader's log.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
-import type { Effect, OpenAnswer } from './effects.ts';
+import type { Effect, OpenResponse } from './effects.ts';
 import type { FollowerClosed, FollowerOpened, FollowerReported } from './inputs.ts';
-import { behindSinceMs, noMarks } from './lag.ts';
+import { behindSinceMs, noSamples } from './lag.ts';
 import { advance } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Progress } from './state.ts';
 
-/** A follower opens its stream: compare its tail and start, or say where the logs part. */
+/** Starts the follower's stream if its log matches, or responds with where the logs diverge. */
 export function onFollowerOpened(
   state: PartitionState,
   opened: FollowerOpened,
@@ -22,10 +22,10 @@ export function onFollowerOpened(
 ): void {
   const { follower, stream, leaderEpoch, brokerEpoch } = opened;
   const { role } = state;
-  const code = refusal(state, opened);
+  const code = checkOpen(state, opened);
   if (code !== undefined || role.kind !== 'leader') {
-    const answer = { kind: 'refused', code: code ?? 'NOT_LEADER' } as const;
-    effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
+    const response = { kind: 'rejected', code: code ?? 'NOT_LEADER' } as const;
+    effects.push({ kind: 'open-response', follower, brokerEpoch, stream, leaderEpoch, response });
     return;
   }
   const before = role.followers.get(follower);
@@ -33,27 +33,27 @@ export function onFollowerOpened(
     if (brokerEpoch < before.brokerEpoch) return;
     if (brokerEpoch === before.brokerEpoch && stream <= before.stream) return;
   }
-  const answer = openAnswer(state, role, opened);
+  const response = buildOpenResponse(state, role, opened);
   role.followers.set(follower, {
     brokerEpoch,
     stream,
-    phase: answer.kind === 'start' ? 'started' : 'diverged',
+    phase: response.kind === 'start' ? 'started' : 'diverged',
     hasLeft: false,
-    stuckAt: answer.kind === 'start' ? stuckAt(state, before, opened) : undefined,
-    behindSinceMs: role.unheard.includes(follower) ? -Infinity : before?.behindSinceMs,
+    stuckAt: response.kind === 'start' ? stuckAt(state, before, opened) : undefined,
+    behindSinceMs: role.neverOpened.includes(follower) ? -Infinity : before?.behindSinceMs,
     logEnd: opened.logEnd < state.log.end ? opened.logEnd : state.log.end,
     storedEnd: undefined,
     logStart: 0,
     joinsAt: role.semiSync.acknowledgedEnd,
     caughtUpMs: before?.caughtUpMs ?? role.servedMs,
-    marks: before?.marks ?? noMarks,
-    chase: undefined,
+    samples: before?.samples ?? noSamples,
+    catchUp: undefined,
   });
-  role.unheard = role.unheard.filter((node) => node !== follower);
-  effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
+  role.neverOpened = role.neverOpened.filter((node) => node !== follower);
+  effects.push({ kind: 'open-response', follower, brokerEpoch, stream, leaderEpoch, response });
 }
 
-/** Undefined unless the same incarnation comes again after a break, with all that it had and short of this log. */
+/** The previous stored end, if the same incarnation reconnects with its log intact but behind. */
 function stuckAt(
   { log }: PartitionState,
   before: Progress | undefined,
@@ -64,7 +64,7 @@ function stuckAt(
   return before.storedEnd ?? before.stuckAt;
 }
 
-/** A follower says how far it is. The hot path: once per batch and follower, no allocation. */
+/** Records a follower's progress. This is the hot path, once per batch and follower. */
 export function onFollowerReported(
   state: PartitionState,
   reported: FollowerReported,
@@ -74,8 +74,8 @@ export function onFollowerReported(
   if (role.kind !== 'leader' || reported.leaderEpoch !== role.epoch) return;
   const progress = role.followers.get(reported.follower);
   if (progress === undefined) return;
-  if (state.rules.countsAgreedStream && !isAgreed(progress, reported)) return;
-  if (reported.logEnd > state.log.end) return; // Beyond what was sent: not a report of this log.
+  if (state.rules.countsAgreedStream && !isCurrentStream(progress, reported)) return;
+  if (reported.logEnd > state.log.end) return; // It cannot describe this leader's log.
   if (reported.logEnd > progress.logEnd) {
     progress.logEnd = reported.logEnd;
     progress.stuckAt = undefined;
@@ -90,8 +90,7 @@ export function onFollowerReported(
   maybePropose(state, role, effects);
 }
 
-/** Only the stream whose opening agreed, of the incarnation that opened it, speaks of this log. */
-function isAgreed(progress: Progress, reported: FollowerReported): boolean {
+function isCurrentStream(progress: Progress, reported: FollowerReported): boolean {
   return (
     progress.phase === 'started' &&
     progress.stream === reported.stream &&
@@ -99,7 +98,7 @@ function isAgreed(progress: Progress, reported: FollowerReported): boolean {
   );
 }
 
-/** The stream ended. What the follower had stored is still stored, so it goes on counting. */
+/** Marks the stream as closed. The follower's stored end remains valid and still counts. */
 export function onFollowerClosed(
   state: PartitionState,
   closed: FollowerClosed,
@@ -116,65 +115,71 @@ export function onFollowerClosed(
 }
 
 /**
- * Who is a replica no longer has deleted its log: what it had stored counts for nothing, should it become
- * one again. Its stream is refused, so that one which comes back sooner than this leader learns opens anew.
+ * Forgets followers that were reassigned away. They delete their logs, so their progress must not
+ * count if they are assigned again. Their streams are rejected, which makes a replica that has
+ * already returned reopen.
  *
- * Of several changes at once, as in a snapshot, only the outcome is told: whoever is a replica may have been
- * moved away and back. Only who is in sync has stayed, because this leader alone adds to that set.
+ * A snapshot can hide a removal followed by a re-addition. If partition epochs were skipped, only
+ * ISR members are known to have stayed, because only this leader adds to the ISR.
  */
-export function forgetFormer(
+export function forgetRemovedFollowers(
   leader: Leader,
   before: PartitionMetadata,
   { replicas, isr, partitionEpoch }: PartitionMetadata,
   effects: Effect[],
 ): void {
-  const answer = { kind: 'refused', code: 'UNKNOWN_LEADER_EPOCH' } as const;
-  const hasMissed = partitionEpoch > leader.committed.partitionEpoch + 1;
-  const stayed = hasMissed ? isr : replicas.map(({ nodeId }) => nodeId);
-  if (hasMissed || before.replicas.some(({ nodeId }) => !stayed.includes(nodeId)))
-    leader.droppedUntil = partitionEpoch;
+  const response = { kind: 'rejected', code: 'UNKNOWN_LEADER_EPOCH' } as const;
+  const hasSkippedEpochs = partitionEpoch > leader.committed.partitionEpoch + 1;
+  const stayed = hasSkippedEpochs ? isr : replicas.map(({ nodeId }) => nodeId);
+  if (hasSkippedEpochs || before.replicas.some(({ nodeId }) => !stayed.includes(nodeId)))
+    leader.lastRemovalEpoch = partitionEpoch;
   const leaderEpoch = leader.epoch;
   for (const [follower, { brokerEpoch, stream }] of leader.followers) {
     if (stayed.includes(follower)) continue;
     leader.followers.delete(follower);
-    effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
+    effects.push({ kind: 'open-response', follower, brokerEpoch, stream, leaderEpoch, response });
   }
 }
 
-/** Neither side acts on a stream of another epoch or of an earlier incarnation (rule B2.2). */
-function refusal(
+/** Rejects an open request from another leader epoch or an earlier incarnation (rule B2.2). */
+function checkOpen(
   state: PartitionState,
   opened: FollowerOpened,
-): (OpenAnswer & { kind: 'refused' })['code'] | undefined {
+): (OpenResponse & { kind: 'rejected' })['code'] | undefined {
   const { role, metadata } = state;
   const epoch = role.kind === 'leader' ? role.epoch : (metadata?.leaderEpoch ?? -1);
   if (opened.leaderEpoch < epoch) return 'FENCED_LEADER_EPOCH';
   if (opened.leaderEpoch > epoch) return 'UNKNOWN_LEADER_EPOCH';
   if (role.kind !== 'leader') return 'NOT_LEADER';
   const replica = metadata?.replicas.find(({ nodeId }) => nodeId === opened.follower);
-  if (replica === undefined) return 'UNKNOWN_LEADER_EPOCH'; // Assigned by a change not yet known here.
+  // The follower may have been assigned by a change that has not arrived here yet.
+  if (replica === undefined) return 'UNKNOWN_LEADER_EPOCH';
   if (opened.brokerEpoch < replica.brokerEpoch) return 'STALE_BROKER_EPOCH';
-  return state.rules.refusesMovedAway && mayYetDelete(role, opened)
+  return state.rules.refusesMovedAway && mayDeleteItsLog(role, opened)
     ? 'UNKNOWN_LEADER_EPOCH'
     : undefined;
 }
 
 /**
- * A replica that was moved away and back, and has heard of neither, opens with the log that it deletes when
- * it hears. Let in for that, it would be in sync with nothing, and could be elected (rule B3.16).
+ * A replica that was reassigned away and back, but has seen neither change, opens with a log that
+ * it is about to delete. If it joined the ISR, it could be elected with an empty log (rule B3.16).
  */
-function mayYetDelete(leader: Leader, { follower, partitionEpoch }: FollowerOpened): boolean {
+function mayDeleteItsLog(leader: Leader, { follower, partitionEpoch }: FollowerOpened): boolean {
   if (partitionEpoch === undefined || leader.committed.isr.includes(follower)) return false;
-  return partitionEpoch < leader.droppedUntil;
+  return partitionEpoch < leader.lastRemovalEpoch;
 }
 
-function openAnswer(state: PartitionState, leader: Leader, opened: FollowerOpened): OpenAnswer {
+function buildOpenResponse(
+  state: PartitionState,
+  leader: Leader,
+  opened: FollowerOpened,
+): OpenResponse {
   const { log, watermark } = state;
   const first = opened.base ?? log.start;
-  // Nothing can be sent from inside a batch, so who has nothing begins where a batch does.
-  const isInside =
+  // Batches are sent whole, so an empty follower must start at a batch boundary.
+  const isInsideBatch =
     opened.lastEpoch === undefined && opened.logEnd > first && opened.base !== undefined;
-  if (opened.logEnd < first || isInside) return { kind: 'reset', logStart: first };
+  if (opened.logEnd < first || isInsideBatch) return { kind: 'reset', logStart: first };
   const agreement = compareTail(log, opened.lastEpoch, opened.logEnd);
   if (agreement.kind === 'diverged' && state.rules.comparesHistory) {
     const { epoch } = agreement.at;

@@ -1,24 +1,25 @@
 /**
- * Which change of the committed sets a leader asks for, one at a time.
+ * Decides which change to the ISR or the semi-sync set a leader proposes, one at a time.
  *
- * Invariants: (1) a proposal names the epochs and the incarnations it was judged on, so the controller
- * compares and sets (rules B3.2, B3.3); (2) from the moment it is proposed its ISR is part of the
- * maximal ISR, until the outcome is known (rule B1.1); (3) a proposal whose outcome is unknown is
- * followed by the same one, or by one that outdates it, never by silence.
+ * Invariants:
+ * - A proposal names the epochs and incarnations it is based on, so that the controller can compare
+ *   and set (rules B3.2, B3.3).
+ * - A proposed ISR is part of the maximal ISR until the outcome is known (rule B1.1).
+ * - A proposal with an unknown outcome is always retried or superseded.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { brokerEpoch } from '../../../proto/model/offset.ts';
+import { brokerEpoch, type Offset } from '../../../proto/model/offset.ts';
 import type { Effect, IsrProposal } from './effects.ts';
-import { offerLead } from './giving-way.ts';
 import { joiners } from './joining.ts';
 import { lagMs, lastStored } from './lag.ts';
-import { semiSyncNeed } from './semi-sync.ts';
+import { chooseYieldTarget } from './leadership-transfer.ts';
+import { nextSemiSyncChange } from './semi-sync.ts';
 import type { Leader, PartitionState, PendingIsr } from './state.ts';
 
-/** Time between a refused or lost proposal and the next one. */
-const pauseMs = 100;
+/** The delay after a rejected or lost proposal. */
+const retryDelayMs = 100;
 
-/** Proposes what is needed most: members that caught up, then the semi-sync set. */
+/** Proposes an ISR expansion if one is due, otherwise any change that the semi-sync set needs. */
 export function maybePropose(state: PartitionState, leader: Leader, effects: Effect[]): void {
   if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const { isr } = leader.committed;
@@ -28,25 +29,29 @@ export function maybePropose(state: PartitionState, leader: Leader, effects: Eff
     effects.push({ kind: 'event', event: { event: 'isr-expand-proposed', added, watermark } });
     return propose(state, leader, { kind: 'expand', isr: [...isr, ...added] }, effects);
   }
-  const need = semiSyncNeed(state, leader);
-  if (need !== undefined) propose(state, leader, { kind: need, isr }, effects);
+  const change = nextSemiSyncChange(state, leader);
+  if (change !== undefined) propose(state, leader, { kind: change, isr }, effects);
 }
 
-/** On a tick: ask again what had no answer, and propose to remove who lags (rule B3.6). */
+/**
+ * Retries a proposal whose outcome is unknown, or proposes to remove lagging members (rule B3.6).
+ */
 export function onProposalTick(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { pending } = leader;
   if (pending !== undefined) {
     if (pending.outcome !== 'unknown' || leader.nowMs < leader.proposeAfterMs) return;
-    // The same incarnations and k as before: a member that has restarted since was never judged, nor
-    // whether as many as a k that was raised since have all that is acknowledged.
+    // Reuse the original incarnations and k. A member that has restarted since was never checked,
+    // and neither was a higher k.
     const { isr: members, semiSyncReplicas } = pending.proposal;
     const isr = members.map(({ nodeId }) => nodeId);
     return propose(state, leader, { kind: pending.kind, isr, members, semiSyncReplicas }, effects);
   }
   if (leader.nowMs < leader.proposeAfterMs) return;
-  const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
+  const maxLagMs = state.metadata?.settings.maxLagTimeMs ?? Infinity;
   const { isr } = leader.committed;
-  const removed = isr.filter((node) => node !== state.self && lagMs(state, leader, node) > lagMax);
+  const removed = isr.filter(
+    (node) => node !== state.self && lagMs(state, leader, node) > maxLagMs,
+  );
   if (removed.length === 0) return;
   const evidence = removed.map((node) => ({
     storedEnd: lastStored(leader, node) ?? state.log.start,
@@ -61,14 +66,14 @@ export function onProposalTick(state: PartitionState, leader: Leader, effects: E
   propose(state, leader, { kind: 'shrink', isr: kept }, effects);
 }
 
-/** The outcome of an earlier attempt is unknown and this one was refused: outdate them both. */
+/** Proposes the committed ISR again, so that a new partition epoch voids any undecided attempt. */
 export function reaffirm(state: PartitionState, leader: Leader, effects: Effect[]): void {
   propose(state, leader, { kind: 'reaffirm', isr: leader.committed.isr }, effects);
 }
 
-/** No proposal for a moment: the last one was refused, or nobody answered. */
+/** Delays the next proposal after a rejection or a missing response. */
 export function pauseProposals(leader: Leader): void {
-  leader.proposeAfterMs = leader.nowMs + pauseMs;
+  leader.proposeAfterMs = leader.nowMs + retryDelayMs;
 }
 
 interface Change {
@@ -90,10 +95,14 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
     leaderBrokerEpoch: state.brokerEpoch,
     isr:
       change.members ??
-      change.isr.map((nodeId) => ({ nodeId, brokerEpoch: judged(state, leader, nodeId) })),
+      change.isr.map((nodeId) => ({
+        nodeId,
+        brokerEpoch: memberBrokerEpoch(state, leader, nodeId),
+      })),
     semiSync: isSemiSyncChange(change.kind) ? change.kind : 'keep',
     semiSyncReplicas: change.semiSyncReplicas ?? state.metadata?.settings.semiSyncReplicas ?? 0,
-    offeredTo: change.kind === 'shrink' ? offerLead(state, leader, change.isr, effects) : undefined,
+    offeredTo:
+      change.kind === 'shrink' ? chooseYieldTarget(state, leader, change.isr, effects) : undefined,
   };
   // Undecided sets stay in the union: any of them may be the one that is committed.
   const before = pending?.maximalIsr ?? committed.isr;
@@ -105,10 +114,10 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
     removed: committed.isr.filter(
       (node) => !change.isr.includes(node) || pending?.removed.includes(node) === true,
     ),
-    outcome: 'asked',
+    outcome: 'in-flight',
     isUncertain: pending !== undefined,
     mayClose: change.kind === 'close' || pending?.mayClose === true,
-    mayGiveWay: proposal.offeredTo !== undefined || pending?.mayGiveWay === true,
+    mayYield: proposal.offeredTo !== undefined || pending?.mayYield === true,
     settlingReplicas: Math.max(
       pending?.settlingReplicas ?? 0,
       change.kind === 'settle' ? proposal.semiSyncReplicas : 0,
@@ -117,8 +126,8 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
   effects.push({ kind: 'propose', proposal });
 }
 
-/** The incarnation on which a member was judged: that of its stream, else the registered one. */
-function judged(
+/** The incarnation that a member's progress refers to: its stream's, else the registered one. */
+function memberBrokerEpoch(
   state: PartitionState,
   leader: Leader,
   node: NodeId,
@@ -133,4 +142,53 @@ function judged(
 
 function isSemiSyncChange(kind: PendingIsr['kind']): kind is 'open' | 'settle' | 'close' {
   return kind === 'open' || kind === 'settle' || kind === 'close';
+}
+
+/**
+ * Explains an ISR change for the event journal. Lag figures go in `evidence`, not in `reason`, so
+ * that the journal can group partitions that changed for the same reason.
+ */
+export interface ProposalReason {
+  readonly reason: string;
+  readonly evidence: ReadonlyMap<string, string>;
+  /** The stored end of each replica being removed, where known. */
+  readonly removedAt: ReadonlyMap<NodeId, Offset>;
+}
+
+/** Call this when the proposal is made. The result is empty if the ISR stays the same. */
+export function proposalReason(state: PartitionState, proposal: IsrProposal): ProposalReason {
+  const { role, log } = state;
+  const evidence = new Map<string, string>();
+  const removedAt = new Map<NodeId, Offset>();
+  if (role.kind !== 'leader') return { reason: '', evidence, removedAt };
+  const proposed = new Set(proposal.isr.map(({ nodeId }) => nodeId));
+  const { isr } = role.committed;
+  const removed = isr.filter((node) => !proposed.has(node));
+  const added = [...proposed].filter((node) => !isr.includes(node));
+  for (const node of removed) {
+    evidence.set(`behindMs.${node}`, String(Math.round(lagMs(state, role, node))));
+    const stored = role.followers.get(node)?.storedEnd;
+    if (stored === undefined) continue;
+    evidence.set(`behindRecords.${node}`, String(Math.max(0, log.end - stored)));
+    removedAt.set(node, stored);
+  }
+  return {
+    reason: [describeNodes(removed, behind), describeNodes(added, caughtUp)]
+      .filter(Boolean)
+      .join('; '),
+    evidence,
+    removedAt,
+  };
+}
+
+const behind = ['has fallen behind', 'have fallen behind'] as const;
+const caughtUp = ['has caught up', 'have caught up'] as const;
+
+function describeNodes(
+  nodes: readonly NodeId[],
+  [singular, plural]: readonly [string, string],
+): string {
+  if (nodes.length === 0) return '';
+  const names = nodes.toSorted((a, b) => a - b).join(' and ');
+  return nodes.length === 1 ? `node ${names} ${singular}` : `nodes ${names} ${plural}`;
 }

@@ -1,25 +1,27 @@
 /**
- * Which role a replica has, decided by committed metadata alone.
+ * Role transitions, which are driven by committed metadata alone.
  *
- * Invariants: (1) the epoch of a role is never above that of the metadata; (2) once "epoch + 1, no
- * leader" was applied, nothing is taken from, sent to or acknowledged under a lower epoch: that is
- * the promise on which elections rest (rule 6.5).
+ * Invariants:
+ * - A role's epoch never exceeds the metadata's leader epoch.
+ * - Once a replica has applied "next epoch, no leader", it accepts, sends and acknowledges nothing
+ *   in a lower epoch. This makes its election report final (rule 6.5).
  */
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import { becomeFollower } from './follower.ts';
-import { answerBound } from './giving-way.ts';
-import type { PromiseAsked } from './inputs.ts';
-import { adoptCommitted } from './isr.ts';
-import { advance, becomeLeader, stepDown } from './leader.ts';
+import type { ReportRequested } from './inputs.ts';
+import { adoptCommitted, advance, becomeLeader, stepDown } from './leader.ts';
+import { electionReportLimit } from './leadership-transfer.ts';
 import type { PartitionMetadata } from './metadata.ts';
-import { forgetFormer } from './progress.ts';
+import { forgetRemovedFollowers } from './progress.ts';
 import { maybePropose } from './proposals.ts';
 import type { PartitionState } from './state.ts';
 
-/** Applies committed facts: a new role where the epoch changed, else changes of the in-sync set. */
+/**
+ * Applies metadata: switches role if the leader or its epoch changed, otherwise updates the ISR.
+ */
 export function onMetadata(
   state: PartitionState,
   metadata: PartitionMetadata,
@@ -29,14 +31,14 @@ export function onMetadata(
   const isOlder = before !== undefined && metadata.partitionEpoch < before.partitionEpoch;
   if (isOlder && state.rules.ignoresOlder) return;
   state.metadata = metadata;
-  if (state.isSuspect && wasLetIn(state.self, before, metadata)) state.isSuspect = false;
+  if (state.isSuspect && hasRejoinedIsr(state.self, before, metadata)) state.isSuspect = false;
   const hasNewRole =
     before === undefined ||
     metadata.leaderEpoch > before.leaderEpoch ||
     metadata.leader !== before.leader;
   if (hasNewRole) takeRole(state, metadata, effects);
   else if (state.role.kind === 'leader') {
-    forgetFormer(state.role, before, metadata, effects);
+    forgetRemovedFollowers(state.role, before, metadata, effects);
     if (metadata.partitionEpoch > state.role.committed.partitionEpoch) {
       adoptCommitted(state, state.role, metadata, effects);
     }
@@ -45,44 +47,45 @@ export function onMetadata(
   }
 }
 
-/** True if the in-sync set has taken a suspect replica in, which ends its suspicion (rule 6.6). */
-function wasLetIn(
+/** True if a suspect replica has rejoined the ISR, which clears its suspect status (rule 6.6). */
+function hasRejoinedIsr(
   self: NodeId,
   before: PartitionMetadata | undefined,
   { leader, leaderEpoch, isr, elr }: PartitionMetadata,
 ): boolean {
   const wasOutside = before?.isr.includes(self) === false;
-  // Without a leader the set is as it was before the damage was found, unless this very change lets it in.
+  // A leaderless ISR may predate the corruption, unless this very change added the replica.
   if (isr.includes(self)) return leader !== undefined || wasOutside;
-  // A snapshot may pass over its time in the set: only who leaves that becomes eligible.
-  const hasLeft = wasOutside && !before.elr.includes(self) && elr.includes(self);
-  // The sets after a lost quorum may be from before the suspicion.
-  return hasLeft && !epochsSpanQuorumRecovery(before.leaderEpoch, leaderEpoch);
+  // A snapshot can skip its time in the ISR, but the ELR is entered only from the ISR.
+  const hasEnteredElr = wasOutside && !before.elr.includes(self) && elr.includes(self);
+  // After a lost quorum, the sets may be from before the replica became suspect.
+  return hasEnteredElr && !epochsSpanQuorumRecovery(before.leaderEpoch, leaderEpoch);
 }
 
-/** Answers an open round again: the answer was lost, or the controller is another one. */
-export function onPromiseAsked(
+/** Repeats the election report if that election is still open. */
+export function onReportRequested(
   state: PartitionState,
-  asked: PromiseAsked,
+  request: ReportRequested,
   effects: Effect[],
 ): void {
   const metadata = state.metadata;
   if (metadata === undefined || metadata.leader !== undefined) return;
-  if (metadata.leaderEpoch === asked.leaderEpoch) answer(state, asked.leaderEpoch, effects);
+  if (metadata.leaderEpoch === request.leaderEpoch)
+    sendElectionReport(state, request.leaderEpoch, effects);
 }
 
-/** Ends the replica's part in everything. What waits is answered as maybe written. */
+/** Stops the replica permanently. Pending requests fail as `maybe-written`. */
 export function onStop(state: PartitionState, effects: Effect[]): void {
   leaveRole(state, effects);
   state.role = { kind: 'stopped', why: 'stop' };
 }
 
-/** It was elected while its log was being cut, and has not begun to lead. */
+/** True if the replica was elected during a truncation and will lead once that is durable. */
 export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionState): boolean {
-  return role.kind === 'promised' && metadata?.leader === self && role.epoch > forfeitedEpoch;
+  return role.kind === 'electing' && metadata?.leader === self && role.epoch > forfeitedEpoch;
 }
 
-/** Leaves a role in good order: waiters are answered, streams closed (rule B1.11). */
+/** Fails pending requests and closes the streams of the current role (rule B1.11). */
 export function leaveRole(state: PartitionState, effects: Effect[]): void {
   const role = state.role;
   if (role.kind === 'leader') stepDown(state, role, effects);
@@ -91,59 +94,60 @@ export function leaveRole(state: PartitionState, effects: Effect[]): void {
 
 function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: Effect[]): void {
   const epoch = metadata.leaderEpoch;
-  if (metadata.leader === undefined) return promise(state, epoch, effects);
+  if (metadata.leader === undefined) return enterElection(state, epoch, effects);
   leaveRole(state, effects);
   if (metadata.leader !== state.self) return becomeFollower(state, metadata.leader, effects);
   if (epoch > state.forfeitedEpoch || !state.rules.forfeitsEpoch) {
-    if (!state.log.isCutting || !state.rules.leadsAfterCut)
+    if (!state.log.isTruncating || !state.rules.leadsAfterCut)
       return becomeLeader(state, metadata, effects);
-    // The files still have what is to go: followers would be sent it, and the epoch begin behind it (rule B2.8).
-    state.role = { kind: 'promised', epoch };
+    // The files still hold the truncated records. Leading now would send them to followers and
+    // start the epoch after them (rule B2.8).
+    state.role = { kind: 'electing', epoch };
     return;
   }
-  // An earlier incarnation led this epoch, or the log failed in it: what was pushed to followers may
-  // be longer than what is here, so leading on would give one offset two records.
-  state.role = { kind: 'promised', epoch };
+  // An earlier incarnation led this epoch, or the log failed during it. Followers may have records
+  // that this log lacks, so leading again could assign one offset to two records.
+  state.role = { kind: 'electing', epoch };
   effects.push({ kind: 'resign', leaderEpoch: epoch });
   effects.push({ kind: 'event', event: { event: 'may-not-lead', leaderEpoch: epoch } });
 }
 
-function promise(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
+function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
   const keepsReporting = state.role.kind === 'follower' && !state.rules.promiseFencesReports;
   if (state.rules.promiseStops && !keepsReporting) {
-    const bound = answerBound(state);
+    const limit = electionReportLimit(state);
     leaveRole(state, effects);
-    state.role = { kind: 'promised', epoch, answerBound: bound };
+    state.role = { kind: 'electing', epoch, electionReportLimit: limit };
   }
-  answer(state, epoch, effects);
+  sendElectionReport(state, epoch, effects);
   effects.push({
     kind: 'event',
     event: {
-      event: 'promised',
+      event: 'electing',
       leaderEpoch: epoch,
       verifiedEpoch: state.verifiedEpoch,
-      storedEnd: answeredEnd(state),
+      storedEnd: reportedEnd(state),
     },
   });
 }
 
-function answer(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
+function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
   effects.push({
-    kind: 'answer-promise',
+    kind: 'election-report',
     leaderEpoch: epoch,
     brokerEpoch: state.brokerEpoch,
     verifiedEpoch: state.rules.answersVerifiedEpoch ? state.verifiedEpoch : lastStoredEpoch(state),
-    storedEnd: answeredEnd(state),
+    storedEnd: reportedEnd(state),
     isSuspect: state.isSuspect,
   });
 }
 
-function answeredEnd({ role, log }: PartitionState): Offset {
-  const bound = role.kind === 'promised' ? role.answerBound : undefined;
-  return bound !== undefined && bound < log.stored ? bound : log.stored;
+function reportedEnd({ role, log }: PartitionState): Offset {
+  const limit = role.kind === 'electing' ? role.electionReportLimit : undefined;
+  return limit !== undefined && limit < log.stored ? limit : log.stored;
 }
 
-/** What a careless answer would name; it loses Raft's figure 8. */
+/** The epoch of the last stored record. Unsafe for elections; see `verified-epoch.ts`. */
 function lastStoredEpoch(state: PartitionState): LeaderEpoch {
   const last = state.log.history.findLast((entry) => entry.startOffset < state.log.stored);
   return last?.epoch ?? state.verifiedEpoch;

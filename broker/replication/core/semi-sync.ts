@@ -1,12 +1,15 @@
 /**
- * `semi-sync`: k members of the committed ISR have stored it, the leader among them (rule 6.5).
+ * The `semi-sync` acks level: a write is acknowledged once k members of the committed ISR,
+ * including the leader, have stored it. k is the topic's `semi.sync.replicas` (rule 6.5).
  *
- * The committed set of semi-sync members holds everybody who may have a record acknowledged at this
- * level, so an election that misses fewer than k of them has one of the k holders' answers.
+ * The committed *semi-sync set* contains every replica that may hold such a record. An election
+ * that lacks reports from fewer than k of them therefore includes at least one holder. The set is
+ * *opened* on first use, *settled* to match the ISR and the configured k, and *closed* when idle.
  *
- * Invariants: (1) no ack before the set is committed, and none counted on a node outside it;
- * (2) the set shrinks only when k of those that stay have stored all that was acknowledged;
- * (3) no ack while closing the set is pending. No clock is involved.
+ * Invariants, none of which depends on a clock:
+ * - Nothing is acknowledged before the set is committed, and only its members are counted.
+ * - The set shrinks only when k remaining members have stored everything acknowledged.
+ * - Nothing is acknowledged while a proposal to close the set is pending.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
@@ -14,61 +17,66 @@ import type { Effect } from './effects.ts';
 import type { Leader, PartitionState } from './state.ts';
 import { countedEnd } from './watermark.ts';
 
-/** Everything below this is stored by k members: the greatest end that may be acknowledged. */
+/** The highest offset that may be acknowledged: k members have stored everything below it. */
 export function semiSyncEnd(state: PartitionState, leader: Leader): Offset {
   const { pending, committed } = leader;
-  const k = wantedReplicas(state, leader);
+  const k = requiredReplicas(state, leader);
   const own = countedEnd(state, leader, state.self);
   if (own === undefined || k === 0) return offset(0);
   if (pending?.mayClose === true && state.rules.holdsWhileClosing) return offset(0);
   const counted = state.rules.countsCommittedIsr
     ? committed.isr
     : (pending?.maximalIsr ?? committed.isr);
-  // The k-th greatest stored end. In-sync sets are small, so counting beats sorting a copy.
+  // Find the k-th highest stored end. An ISR is small, so counting beats sorting a copy.
   let best = offset(0);
   for (const candidate of counted) {
     const end = memberEnd(state, leader, candidate);
     if (end === undefined || end <= best || end > own) continue;
-    if (holdersOf(state, leader, counted, end) >= k) best = end;
+    if (countHolders(state, leader, counted, end) >= k) best = end;
   }
   return best;
 }
 
-/** The k that an ack needs: what elections count with, what is wanted, what is being settled. */
-function wantedReplicas(state: PartitionState, leader: Leader): number {
-  const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
-  if (wanted === 0) return 0;
+/** The k that an acknowledgement needs: the largest of the configured, committed and proposed k. */
+function requiredReplicas(state: PartitionState, leader: Leader): number {
+  const configured = state.metadata?.settings.semiSyncReplicas ?? 0;
+  if (configured === 0) return 0;
   const settling = leader.pending?.settlingReplicas ?? 0;
-  return Math.max(wanted, leader.committed.semiSyncReplicas, settling);
+  return Math.max(configured, leader.committed.semiSyncReplicas, settling);
 }
 
-/** What the semi-sync set needs next, if anything. */
-export type SemiSyncNeed = 'open' | 'settle' | 'close';
+export type SemiSyncChange = 'open' | 'settle' | 'close';
 
-/** Served time after the last use of the level, before its set is closed. */
-const idleMsMax = 60_000;
+/** The set is closed after this much serving time without a semi-sync write. */
+const maxIdleMs = 60_000;
 
 /** Decides which change of the set to propose. */
-export function semiSyncNeed(state: PartitionState, leader: Leader): SemiSyncNeed | undefined {
+export function nextSemiSyncChange(
+  state: PartitionState,
+  leader: Leader,
+): SemiSyncChange | undefined {
   const { committed, waiting, semiSync } = leader;
-  const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
+  const configured = state.metadata?.settings.semiSyncReplicas ?? 0;
   const members = committed.semiSyncMembers;
   if (members.length === 0) {
-    const isAsked = waiting.semiSync.length > 0 && wanted > 0 && state.rules.needsSemiSyncSet;
-    return isAsked ? 'open' : undefined;
+    const isRequested =
+      waiting.semiSync.length > 0 && configured > 0 && state.rules.needsSemiSyncSet;
+    return isRequested ? 'open' : undefined;
   }
-  const isUnused = wanted === 0 || leader.servedMs - semiSync.usedMs > idleMsMax;
+  const isUnused = configured === 0 || leader.servedMs - semiSync.usedMs > maxIdleMs;
   if (isUnused && waiting.semiSync.length === 0 && state.watermark >= semiSync.acknowledgedEnd) {
     return 'close';
   }
   const isSettled =
     members.length === committed.isr.length &&
     members.every((node) => committed.isr.includes(node)) &&
-    committed.semiSyncReplicas === wanted;
-  return isSettled || wanted === 0 || !canSettle(state, leader, wanted) ? undefined : 'settle';
+    committed.semiSyncReplicas === configured;
+  return isSettled || configured === 0 || !canSettle(state, leader, configured)
+    ? undefined
+    : 'settle';
 }
 
-/** The level is as asked again: k members have all that there was when it degraded. */
+/** Leaves degraded mode once k members have stored everything written before it began. */
 export function maybeRecover(
   state: PartitionState,
   leader: Leader,
@@ -82,23 +90,25 @@ export function maybeRecover(
   effects.push({ kind: 'event', event: { event: 'semi-sync-recovered' } });
 }
 
-/** A set that was closed meanwhile has no members: those count with whom the next write would open it. */
+/**
+ * If the set was closed in the meantime, count the ISR, with which the next write would open it.
+ */
 function isHeldWithoutSet(state: PartitionState, leader: Leader, end: Offset): boolean {
   if (leader.committed.semiSyncMembers.length > 0 || leader.pending !== undefined) return false;
-  const k = wantedReplicas(state, leader);
-  return k > 0 && holdersInSync(state, leader, end) >= k;
+  const k = requiredReplicas(state, leader);
+  return k > 0 && countIsrHolders(state, leader, end) >= k;
 }
 
 /**
- * Elections count with the k that is settled, so that many holders are needed. Of an earlier, greater k
- * there may never be as many again: a reassignment has dropped them, or k was lowered because they are gone.
+ * Settling needs as many holders as the new k, which elections will use. An earlier, larger k may
+ * never be reachable again, because its replicas were reassigned away or have died.
  */
 function canSettle(state: PartitionState, leader: Leader, needed: number): boolean {
   if (!state.rules.settlesWhenStored) return true;
-  return holdersInSync(state, leader, leader.semiSync.acknowledgedEnd) >= needed;
+  return countIsrHolders(state, leader, leader.semiSync.acknowledgedEnd) >= needed;
 }
 
-function holdersInSync(state: PartitionState, leader: Leader, end: Offset): number {
+function countIsrHolders(state: PartitionState, leader: Leader, end: Offset): number {
   let holders = 0;
   for (const node of leader.committed.isr) {
     const stored = countedEnd(state, leader, node);
@@ -107,7 +117,7 @@ function holdersInSync(state: PartitionState, leader: Leader, end: Offset): numb
   return holders;
 }
 
-function holdersOf(
+function countHolders(
   state: PartitionState,
   leader: Leader,
   nodes: readonly NodeId[],
@@ -121,7 +131,7 @@ function holdersOf(
   return holders;
 }
 
-/** The counted end of a node that may count here: a member of the set, not on its way out. */
+/** A node's counted end, provided that it is in the set and not being removed from the ISR. */
 function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset | undefined {
   const { committed, pending } = leader;
   if (pending?.removed.includes(node) === true) return undefined;
@@ -130,7 +140,7 @@ function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset 
   return countedEnd(state, leader, node);
 }
 
-/** Writes at the level are acknowledged by the leader alone at present. */
+/** True while the leader acknowledges semi-sync writes on its own. */
 export function isDegraded({ role, metadata }: PartitionState): boolean {
   const settings = metadata?.settings;
   if (settings?.semiSyncOnTimeout !== 'degrade' || settings.semiSyncReplicas === 0) return false;

@@ -1,11 +1,13 @@
 /**
- * The state of one replica. It is owned by the machine: only `step` changes it, and the driver reads
- * it. Plain data throughout, so that a test can copy and compare it.
+ * The state of one replica. Only `step` changes it. It is plain data, so tests can copy and compare
+ * it.
  *
- * Roles: none → promised ⇄ leader | follower; any → stopped, for good.
- * - metadata without a leader: promised (nothing is taken from a lower epoch);
- * - metadata that names this replica: leader, unless it forfeited the epoch;
- * - metadata that names another: follower.
+ * The role follows the metadata:
+ * - No leader: `electing`. Nothing is accepted from a lower epoch.
+ * - This replica is named: `leader`, unless it has forfeited the epoch.
+ * - Another replica is named: `follower`.
+ *
+ * A replica starts as `none`, and can become `stopped` from any role, permanently.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type {
@@ -20,151 +22,149 @@ import type { RequestToken } from './inputs.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import type { Rules } from './rules.ts';
 
-/** One replica of one partition. */
 export interface PartitionState {
   readonly self: NodeId;
   /** This incarnation of the broker. */
   readonly brokerEpoch: BrokerEpoch;
-  /** What was applied last. The partition epoch never goes back. Followed again after a crash. */
+  /** The last applied metadata. Its partition epoch never decreases. */
   metadata: PartitionMetadata | undefined;
   readonly log: LogState;
-  /** log.start <= watermark <= log.end. Never goes back, except by an unclean election. Checkpointed. */
+  /** The high watermark. It decreases only after an unclean election or a log reset. */
   watermark: Offset;
-  /** The highest epoch whose start the stored log has reached. Durable: it survives a crash. */
+  /** The highest epoch whose start the stored log has reached. Durable; see `verified-epoch.ts`. */
   verifiedEpoch: LeaderEpoch;
-  /** The epoch that is being made durable as the verified one; at least `verifiedEpoch`. */
+  /** The verified epoch that is being written; at least `verifiedEpoch`. */
   persistingEpoch: LeaderEpoch;
-  /** The last unclean election before a stream of this replica started. Lost in a crash. */
-  copiesSince: LeaderEpoch | undefined;
-  /** The storage may lack what it once had (rule 6.6). Cleared by the ISR that takes it in. */
+  /** The latest unclean epoch at the time the last stream started. Not persisted. */
+  followedUncleanEpoch: LeaderEpoch | undefined;
+  /** True if the log may have lost stored records (rule 6.6). Cleared on rejoining the ISR. */
   isSuspect: boolean;
-  /** Never leads in this epoch or below (rule 6.3); -1: none. */
+  /** The replica may not start leading this epoch or a lower one (rule 6.3). Initially -1. */
   forfeitedEpoch: number;
-  /** Streams opened by this incarnation, to tell a late answer from a current one. */
+  /** The number of the last stream opened, used to recognize stale responses. */
   streams: number;
-  /** Whether `none` and `leader` writes may be taken (rule 6.7). */
+  /** Whether acks=none and acks=leader writes may be accepted (rule 6.7). */
   isLeaseHeld: boolean;
   role: Role;
   readonly rules: Rules;
 }
 
-/** What the machine knows of the log behind it. */
+/** The state machine's view of the log, which runs ahead of the files. */
 interface LogState {
-  /** The first retained offset. Only rises. */
+  /** The log start offset. */
   start: Offset;
-  /** The offset of the next record: appends ordered so far, whether written or not. */
+  /** The log end offset, including appends that have not been written yet. */
   end: Offset;
-  /** Everything below counts as stored. start <= stored <= end. */
+  /** Records below this offset are durable under the topic's flush policy. */
   stored: Offset;
-  /** Cuts so far in this incarnation; flushes begun before a cut are ignored. */
-  cuts: number;
-  /** A cut is on its way to the disk: nothing is appended or reported meanwhile (rule B2.8). */
-  isCutting: boolean;
+  /** The number of truncations so far. Flushes that began before the last one are ignored. */
+  truncations: number;
+  /** While a truncation is in flight, nothing is appended or reported (rule B2.8). */
+  isTruncating: boolean;
   /** The epochs that have records. A pure function of the log. */
   history: EpochStart[];
 }
 
 export type Role =
   | { readonly kind: 'none' }
-  | Promised
+  | Electing
   | Leader
   | Follower
   | { readonly kind: 'stopped'; readonly why: 'stop' | 'halted' }
   | { readonly kind: 'stopped'; readonly why: 'log-failed'; readonly isDiskFull: boolean };
 
-/** No leader in this epoch, or none that this replica may be, or may be yet. */
-interface Promised {
-  readonly kind: 'promised';
+/** The epoch has no leader yet, or this replica was elected but cannot lead, or not yet. */
+interface Electing {
+  readonly kind: 'electing';
   readonly epoch: LeaderEpoch;
-  /** It led before and gave way: its answers name no more than this (rule B3.20). */
-  readonly answerBound?: Offset | undefined;
+  /** Set on a leader that yielded: the highest offset its election report claims (rule B3.20). */
+  readonly electionReportLimit?: Offset | undefined;
 }
 
-/** Orders appends in its epoch. Nothing of it survives a crash. */
+/** The state of one leader epoch. None of it is persisted. */
 export interface Leader {
   readonly kind: 'leader';
   readonly epoch: LeaderEpoch;
-  /** The log's end at the election. Nothing counts below it, acks and watermark alike. */
+  /** The log end offset at the election. Stored ends below it do not count. */
   readonly epochStart: Offset;
-  /** Time of the last input that told it. */
+  /** The time of the last input that carried one. */
   nowMs: number;
-  /** Time in which this process was able to serve, since it began to lead (rule B3.6). */
+  /** Serving time: ticked time in this epoch, excluding process stalls (rule B3.6). */
   servedMs: number;
   readonly followers: Map<NodeId, Progress>;
-  /** The replicas at the election that have opened no stream since. */
-  unheard: readonly NodeId[];
-  /** No replica was moved away in a later partition epoch. Who has not applied it may yet delete its log. */
-  droppedUntil: PartitionEpoch;
-  /** No member yet, and counted for the watermark until a served time (rule B1.4). */
+  /** The replicas assigned at the election that have not opened a stream since. */
+  neverOpened: readonly NodeId[];
+  /** The last partition epoch that may have removed a replica. See `mayDeleteItsLog`. */
+  lastRemovalEpoch: PartitionEpoch;
+  /** A joining follower that holds back the high watermark until a serving time (rule B1.4). */
   awaited: { readonly node: NodeId; readonly untilMs: number } | undefined;
-  /** What the controllers committed, as far as known here. */
   committed: CommittedIsr;
-  /** What was proposed and is not decided. */
   pending: PendingIsr | undefined;
-  readonly semiSync: SemiSyncUse;
-  /** Requests that wait, by level; each ordered by `endOffset`. */
+  readonly semiSync: SemiSyncState;
+  /** Pending produce requests by acks level, each queue ordered by `endOffset`. */
   readonly waiting: {
     readonly leader: Waiter[];
     readonly semiSync: Waiter[];
     readonly all: Waiter[];
   };
-  /** All lies below it that may be acknowledged with no follower: at `none`, at `leader`, or degraded. */
-  weakEnd: Offset;
-  handOver: HandOver | undefined;
-  /** It has said that a successor is ready, and the move was not taken back: the round may be open. */
-  hasHandedOver: boolean;
-  /** Proposals made in this epoch; an answer names the one it answers. */
+  /** The end of the last write that may be acknowledged without any follower. */
+  soloAckEnd: Offset;
+  transfer: Transfer | undefined;
+  /** True from reporting a successor as ready until a cancellation: an election may be open. */
+  hasReportedReady: boolean;
+  /** The number of the last proposal in this epoch. */
   proposals: number;
-  /** No proposal before this time: the last one was refused or its outcome is unknown. */
+  /** The earliest time for the next proposal, after a rejection or an unknown outcome. */
   proposeAfterMs: number;
 }
 
-/** A follower as its leader sees it; from one verified opening on, in this epoch (rule B1.3). */
+/** The leader's view of one follower, since its last open request in this epoch (rule B1.3). */
 export interface Progress {
-  /** The incarnation whose stream this is. */
+  /** The incarnation that opened the stream. */
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
-  /** `diverged`: it must cut and open again. `closed`: what it had stored, it still has. */
+  /** A `diverged` follower must truncate and reopen. A `closed` one keeps its stored end. */
   phase: 'diverged' | 'started' | 'closed';
-  /** It has closed the stream itself: so it reaches this leader, and would follow no other either. */
+  /** True if the follower closed the stream deliberately, so another leader would not help it. */
   hasLeft: boolean;
   /**
-   * What it had stored when an earlier stream broke, until this one brings it something that it lacks: a path that
-   * drops large packets lets every opening through, and no batch. Nothing is acknowledged by it (rule B3.20).
+   * The stored end when the previous stream broke, until this one delivers new records. Detects a
+   * network path that passes small open requests but drops batches. Never used for acknowledgements
+   * (rule B3.20).
    */
   stuckAt: Offset | undefined;
   /**
-   * By the node's clock, and only to be told: when it last had everything. Undefined: it had when last looked
-   * at, however long ago. -Infinity: not since this one leads.
+   * For display only: the node time at which the follower last had everything. Undefined if it was
+   * caught up when last checked; -Infinity if it has not been in this epoch.
    */
   behindSinceMs: number | undefined;
-  /** As reported, at most the leader's own. */
+  /** The reported log end offset, capped at the leader's. */
   logEnd: Offset;
-  /** As reported and counted; undefined before the first report at or above the epoch's start. */
+  /** Undefined until the first report at or above the start of the epoch. */
   storedEnd: Offset | undefined;
-  /** What lies below is deleted there; 0 before its first report, all for a version that does not tell it. */
+  /** The reported log start offset: 0 before the first report, Infinity for older versions. */
   logStart: number;
   /**
-   * What had been acknowledged at `semi-sync` when this stream opened. A replica that lost its storage
-   * may have been counted for any of it, so it joins the ISR only once it has stored that much again.
+   * The end of the semi-sync acknowledgements when this stream opened. A replica that lost its
+   * storage may have been counted for any of them, so it must store this much to join the ISR.
    */
   readonly joinsAt: Offset;
-  /** In served time: the last moment of which it is known to have all that the leader had then. */
+  /** The latest serving time as of which the follower is known to be caught up. */
   caughtUpMs: number;
-  /** Those that it has not reached, oldest first. Reaching one moves `caughtUpMs` there. */
-  marks: readonly Mark[];
-  /** Outside the in-sync set: the watermark of a moment in served time, until it has stored that much. */
-  chase: { readonly end: Offset; readonly sinceMs: number } | undefined;
+  /** Samples not yet reached, oldest first. Reaching one advances `caughtUpMs` to its time. */
+  samples: readonly LagSample[];
+  /** Outside the ISR: a sampled high watermark, used to time how fast the follower reaches it. */
+  catchUp: { readonly end: Offset; readonly sinceMs: number } | undefined;
 }
 
-/** The leader's end at a moment, in served time and by the node's clock. */
-export interface Mark {
+/** The leader's log end offset at one moment, in both serving time and node time. */
+export interface LagSample {
   readonly end: Offset;
   readonly servedMs: number;
   readonly nowMs: number;
 }
 
-/** The committed in-sync set and semi-sync members, under the partition epoch that compares and sets. */
+/** The committed ISR and semi-sync set, with the partition epoch used for compare-and-set. */
 export interface CommittedIsr {
   readonly partitionEpoch: PartitionEpoch;
   readonly isr: readonly NodeId[];
@@ -172,79 +172,78 @@ export interface CommittedIsr {
   readonly semiSyncReplicas: number;
 }
 
-/** One proposal at a time. Each state has the maximal ISR that the watermark waits for (rule B1.1). */
+/** The one proposal whose outcome is not known yet. */
 export interface PendingIsr {
   readonly kind: 'expand' | 'shrink' | 'open' | 'settle' | 'close' | 'reaffirm';
   readonly proposal: IsrProposal;
-  /** The committed ISR and every set proposed and not decided. */
+  /** The union of the committed ISR and every undecided one (rule B1.1). */
   readonly maximalIsr: readonly NodeId[];
-  /** Proposed to leave; not counted for semi-sync acks meanwhile. */
+  /** Members proposed for removal. They do not count toward semi-sync acknowledgements. */
   readonly removed: readonly NodeId[];
   /**
-   * `asked`: the answer is awaited. `unknown`: some attempt may yet be committed, so the union stays
-   * and the same is asked again. `outdated`: the controller is ahead, metadata is awaited.
+   * - `in-flight`: waiting for the response.
+   * - `unknown`: an attempt may still be committed, so the maximal ISR stays and it is retried.
+   * - `outdated`: the controller has a newer partition epoch; waiting for that metadata.
    */
-  outcome: 'asked' | 'unknown' | 'outdated';
-  /** An earlier attempt of this or of a proposal before it may yet be committed. */
+  outcome: 'in-flight' | 'unknown' | 'outdated';
+  /** True if an earlier attempt may still be committed. */
   readonly isUncertain: boolean;
-  /** Some undecided attempt closes the semi-sync set: no ack at that level meanwhile. */
+  /** An undecided attempt closes the semi-sync set, which blocks semi-sync acknowledgements. */
   readonly mayClose: boolean;
-  /** Some undecided attempt offers the lead: the round may be open (rule B3.20). */
-  readonly mayGiveWay: boolean;
-  /** The greatest k of the undecided attempts that settle: acks reach it meanwhile. */
+  /** An undecided attempt yields leadership, so an election may be open (rule B3.20). */
+  readonly mayYield: boolean;
+  /** The largest k of any undecided `settle`. Acknowledgements must already meet it. */
   readonly settlingReplicas: number;
 }
 
-/** How the semi-sync level is used in this epoch. */
-interface SemiSyncUse {
+interface SemiSyncState {
   /**
-   * Everything acknowledged at the level lies below it: the epoch's start for what earlier leaders
-   * acknowledged, then the highest ack of this one. Only rises.
+   * All records acknowledged at `semi-sync` lie below this offset. It starts at the epoch start, to
+   * cover earlier leaders, and only increases.
    */
   acknowledgedEnd: Offset;
-  /** When a request last asked for the level, in served time. */
+  /** The serving time of the last semi-sync request. */
   usedMs: number;
-  /** Acks are degraded until k members have stored this much; undefined: not degraded. */
+  /** Defined in degraded mode, which ends when k members have stored up to this offset. */
   degradedUntil: Offset | undefined;
   /**
-   * The first write whose request was over before its time to degrade had come, until k replicas have it. Each retry
-   * begins that time anew: without this a level that may take longer than a request would never degrade.
+   * The first request that timed out before it could degrade, until k replicas have its batch. Each
+   * retry restarts the semi-sync timeout, so one longer than the request timeout would otherwise
+   * never fire.
    */
-  outlasted: Waiter | undefined;
+  firstExpired: Waiter | undefined;
 }
 
-/** A produce request that waits for its level. */
+/** A produce request waiting for its acks level. */
 export interface Waiter {
   readonly token: RequestToken;
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
-  /** When it fails. */
   readonly deadlineMs: number;
-  /** When it may be acknowledged as `leader` would be; never, where the topic does not allow it. */
+  /** When it may be acknowledged as for acks=leader. Infinity if the topic does not degrade. */
   readonly degradeAtMs: number;
   /** The batch was in the log before this request. */
   readonly isDuplicate: boolean;
 }
 
-/** Appends are held until the successor has stored everything. */
-interface HandOver {
+/** A planned leadership transfer. Appends are rejected while it lasts. */
+interface Transfer {
   readonly successor: NodeId;
   deadlineMs: number;
   /** When it began, in served time. */
   readonly sinceMs: number;
-  /** The partition epoch in which the driver was told last that the successor is ready. */
+  /** The partition epoch in which the successor was last reported as ready. */
   readyAt: PartitionEpoch | undefined;
 }
 
-/** Copies from the leader of its epoch. */
 export interface Follower {
   readonly kind: 'follower';
   readonly epoch: LeaderEpoch;
   readonly leader: NodeId;
-  /** `closed`: wait for the link. `opening`: answer awaited. `cutting`: cut awaited. `started`: copying. */
-  phase: 'closed' | 'opening' | 'cutting' | 'started';
-  /** The current stream; answers and batches of other streams are ignored. */
+  /** `closed` waits for the link, `opening` for the leader and `truncating` for the disk. */
+  phase: 'closed' | 'opening' | 'truncating' | 'started';
+  /** The current stream. Responses and batches from other streams are ignored. */
   stream: number;
-  /** The leader's log end at its election; told by `start`, known from then on. */
+  /** The leader's log end offset at its election, known from the `start` response. */
   epochStart: Offset | undefined;
 }

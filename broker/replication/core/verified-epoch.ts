@@ -1,13 +1,14 @@
 /**
- * The verified epoch is the highest leader epoch in which this replica's stored log has reached the
- * epoch's start: the leader's log end at its election (rule 6.5).
+ * The *verified epoch* is the highest leader epoch whose start offset this replica's stored log has
+ * reached. An epoch starts at its leader's log end offset at election time (rule 6.5).
  *
- * It is what elections compare first, and two simpler choices lose records. The epoch of the last
- * record: a leader that appends nothing may acknowledge records of older epochs, and a replica with a
- * younger unacknowledged one would beat the holders (Raft's figure 8). The epoch at the opening of
- * the stream: a follower that agreed on a prefix and has not fetched the rest would beat them too.
+ * Elections compare it first. Two simpler choices would lose records:
+ * - The epoch of the last record. A leader that appends nothing can still commit records of older
+ *   epochs, and a replica with a newer uncommitted record would beat their holders (Raft, figure
+ *   8).
+ * - The epoch of the stream. A follower that has only matched a prefix would beat them too.
  *
- * Invariant: it is durable before the first report that counts in its epoch.
+ * Invariant: the verified epoch is durable before the first stored end is reported in it.
  */
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
@@ -15,7 +16,7 @@ import { type EpochHistory, latestEpoch } from '../../storage/core/epoch-history
 import type { Effect } from './effects.ts';
 import type { PartitionState } from './state.ts';
 
-/** Has the epoch made durable once the stored log reaches its start; at most once for each epoch. */
+/** Persists `epoch` as verified once the stored log reaches its start, at most once per epoch. */
 export function maybeVerify(
   state: PartitionState,
   epoch: LeaderEpoch,
@@ -28,15 +29,17 @@ export function maybeVerify(
   effects.push({ kind: 'persist-verified-epoch', epoch });
 }
 
-/** The latest epoch of whose history a log is known to be a part. */
+/** The latest epoch to whose history the log is known to belong. */
 export function agreedEpoch(verified: LeaderEpoch | undefined, history: EpochHistory): number {
   return Math.max(verified ?? 0, latestEpoch(history) ?? 0);
 }
 
 /**
- * For a log that is emptied. With an epoch from before an unclean election, the little that it has copied anew would
- * win the next one over a whole log. Any other epoch stays: a replica in sync is emptied too where all records are
- * deleted, and without it would lose a clean election to one that is far behind.
+ * Resets the verified epoch of an emptied log if it predates an unclean election. Otherwise a
+ * partial new copy could beat a complete log in the next one.
+ *
+ * Any other epoch is kept. An in-sync replica is also emptied when all records are deleted, and
+ * without its epoch it would lose a clean election to a replica that is far behind.
  */
 export function forgetLostEpoch(state: PartitionState, effects: Effect[]): void {
   const { metadata, persistingEpoch } = state;

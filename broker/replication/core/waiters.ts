@@ -1,8 +1,9 @@
 /**
- * Requests that wait for their ack level, in three queues ordered by end offset.
+ * Produce requests waiting for their acks level, like Kafka's produce purgatory. Each level has a
+ * queue ordered by end offset.
  *
- * Invariant: each token is answered exactly once. A failure here is never `not-written`: the batch is
- * in the log, and a later leader may have it (promise A5).
+ * Invariant: each request is completed exactly once. A failure is never `not-written`, because the
+ * batch is in the log and a later leader may have it (guarantee A5).
  */
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -13,15 +14,15 @@ import { maybeRecover, semiSyncEnd } from './semi-sync.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 import { countedEnd } from './watermark.ts';
 
-/** Adds a waiter; all but duplicates belong at the tail. */
+/** Inserts a waiter in offset order. Only duplicates land before the tail. */
 export function enqueue(queue: Waiter[], waiter: Waiter): void {
-  let place = queue.length;
-  while (place > 0 && (queue[place - 1]?.endOffset ?? 0) > waiter.endOffset) place--;
-  if (place === queue.length) queue.push(waiter);
-  else queue.splice(place, 0, waiter);
+  let index = queue.length;
+  while (index > 0 && (queue[index - 1]?.endOffset ?? 0) > waiter.endOffset) index--;
+  if (index === queue.length) queue.push(waiter);
+  else queue.splice(index, 0, waiter);
 }
 
-/** Acknowledges what has reached its level. */
+/** Acknowledges every request that has met its acks level. */
 export function completeWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, semiSync } = leader;
   if (waiting.leader.length > 0) {
@@ -33,7 +34,6 @@ export function completeWaiters(state: PartitionState, leader: Leader, effects: 
   if (waiting.all.length > 0) acknowledgeBelow(state, waiting.all, state.watermark, effects);
 }
 
-/** One ack: to a waiter, or at once where the level asks for nothing more. */
 export function acknowledge(
   state: PartitionState,
   waiter: Pick<Waiter, 'token' | 'baseOffset' | 'endOffset' | 'isDuplicate'>,
@@ -47,7 +47,7 @@ export function acknowledge(
   const receipt = {
     baseOffset,
     endOffset,
-    // Where it began is deleted: what is left of it has the oldest epoch, and nothing behind it an older one.
+    // If the batch's base offset has been deleted, its remainder belongs to the oldest epoch.
     leaderEpoch: epochAt(history, baseOffset) ?? history[0]?.epoch ?? leader.epoch,
     storedBy: storedBy(state, leader, endOffset),
     isrSize: leader.committed.isr.length,
@@ -57,24 +57,22 @@ export function acknowledge(
   effects.push({ kind: 'reply', token, result: { kind: 'acknowledged', receipt } });
 }
 
-/** Fails what has waited too long, or degrades it where the topic allows. */
+/** Fails requests that have timed out, or degrades them if the topic allows it. */
 export function expireWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, nowMs } = leader;
-  noteOutlasted(state, leader);
-  degradeLate(state, leader, effects);
+  trackFirstExpired(state, leader);
+  degradeOverdue(state, leader, effects);
   expireQueue(waiting.leader, nowMs, 'ACK_TIMEOUT', effects);
   expireQueue(waiting.semiSync, nowMs, 'SEMI_SYNC_TIMEOUT', effects);
   expireQueue(waiting.all, nowMs, 'ACK_TIMEOUT', effects);
 }
 
-/** Fails every request that waits, at any level. */
 export function failAll(leader: Leader, code: ErrorCode, effects: Effect[]): void {
   failQueue(leader.waiting.leader, code, effects);
   failQueue(leader.waiting.semiSync, code, effects);
   failQueue(leader.waiting.all, code, effects);
 }
 
-/** Fails every request of one level. */
 export function failQueue(queue: Waiter[], code: ErrorCode, effects: Effect[]): void {
   for (const { token } of queue) fail(token, code, effects);
   queue.length = 0;
@@ -83,9 +81,9 @@ export function failQueue(queue: Waiter[], code: ErrorCode, effects: Effect[]): 
 function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, semiSync } = leader;
   const end = semiSyncEnd(state, leader);
-  const count = acknowledgeBelow(state, waiting.semiSync, end, effects);
-  // Exactly what was acknowledged binds the set, not everything that could have been.
-  if (count > semiSync.acknowledgedEnd) semiSync.acknowledgedEnd = count;
+  const acknowledgedEnd = acknowledgeBelow(state, waiting.semiSync, end, effects);
+  // Only records that were actually acknowledged constrain the semi-sync set.
+  if (acknowledgedEnd > semiSync.acknowledgedEnd) semiSync.acknowledgedEnd = acknowledgedEnd;
   maybeRecover(state, leader, end, effects);
   if (semiSync.degradedUntil === undefined || !state.isLeaseHeld) return;
   acknowledgeDegraded(state, leader, effects);
@@ -121,21 +119,21 @@ function acknowledgeDegraded(state: PartitionState, leader: Leader, effects: Eff
   if (count > 0) queue.splice(0, count);
 }
 
-function noteOutlasted(state: PartitionState, leader: Leader): void {
+function trackFirstExpired(state: PartitionState, leader: Leader): void {
   const { semiSync, waiting, nowMs } = leader;
   const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
-  const end = semiSync.outlasted?.endOffset;
+  const end = semiSync.firstExpired?.endOffset;
   if (end !== undefined && storedBy(state, leader, end).length < wanted) return;
-  semiSync.outlasted = waiting.semiSync.find(
+  semiSync.firstExpired = waiting.semiSync.find(
     ({ deadlineMs, degradeAtMs }) => deadlineMs <= nowMs && degradeAtMs < Infinity,
   );
 }
 
-/** The first late waiter switches the level to degraded; it stays so until k members caught up. */
-function degradeLate(state: PartitionState, leader: Leader, effects: Effect[]): void {
+/** The first overdue request enters degraded mode, which lasts until k members have caught up. */
+function degradeOverdue(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { semiSync, waiting, nowMs } = leader;
   if (!state.isLeaseHeld) return;
-  const isOverdue = (semiSync.outlasted?.degradeAtMs ?? Infinity) <= nowMs;
+  const isOverdue = (semiSync.firstExpired?.degradeAtMs ?? Infinity) <= nowMs;
   const isLate = waiting.semiSync.some(
     ({ degradeAtMs, endOffset }) =>
       (isOverdue ? degradeAtMs < Infinity : degradeAtMs <= nowMs) && endOffset <= state.log.stored,
@@ -151,7 +149,7 @@ function degradeLate(state: PartitionState, leader: Leader, effects: Effect[]): 
 
 function expireQueue(queue: Waiter[], nowMs: number, code: ErrorCode, effects: Effect[]): void {
   if (!queue.some((waiter) => waiter.deadlineMs <= nowMs)) return;
-  // One by one: more may wait than a call takes arguments.
+  // Push one by one: a spread could exceed the engine's argument limit.
   for (const waiter of queue.splice(0)) {
     if (waiter.deadlineMs <= nowMs) fail(waiter.token, code, effects);
     else queue.push(waiter);

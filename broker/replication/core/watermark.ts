@@ -1,11 +1,13 @@
 /**
- * The watermark is the offset below which every member of the maximal ISR has stored every record.
- * Consumers never read at or above it, and an ack at `all` is its passing.
+ * The high watermark: the offset below which every member of the maximal ISR has stored every
+ * record. Consumers read only below it, and an acks=all write completes when it passes the batch.
  *
- * Invariants: (1) it never regresses within an epoch (rule B1.7); (2) log start <= watermark <= log
- * end; (3) it moves only while the committed ISR is at least the minimum (rule B1.2), and only on
- * reports that reach the start of the leader's epoch: until then a newer leader could be elected
- * from replicas that lack what was counted.
+ * Invariants:
+ * - It never decreases within an epoch (rule B1.7).
+ * - log start offset <= high watermark <= log end offset.
+ * - It advances only while the committed ISR meets min ISR (rule B1.2).
+ * - It counts only reports that reach the start of the leader's epoch. Before that, a replica
+ *   without the counted records could still win an election.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
@@ -15,13 +17,13 @@ import type { Leader, PartitionState } from './state.ts';
 /** Moves a leader's watermark as far as the reports allow. */
 export function advanceWatermark(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { committed, pending } = leader;
-  const minimum = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (state.rules.needsMinInsync && committed.isr.length < minimum) return;
+  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
+  if (state.rules.needsMinInsync && committed.isr.length < minIsr) return;
   const waitedFor = state.rules.waitsForMaximalIsr ? pending?.maximalIsr : undefined;
   let lowest: Offset | undefined;
   for (const node of waitedFor ?? committed.isr) {
     const end = countedEnd(state, leader, node);
-    if (end === undefined) return; // Not heard from in this epoch: it may lack anything.
+    if (end === undefined) return; // No report in this epoch, so its log is unknown.
     if (lowest === undefined || end < lowest) lowest = end;
   }
   if (lowest === undefined) return;
@@ -30,9 +32,9 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
   raiseWatermark(state, joining !== undefined && joining < lowest ? joining : lowest, effects);
 }
 
-/** Raises the watermark to at most the log's end. A lower offer is late and changes nothing. */
-export function raiseWatermark(state: PartitionState, offered: Offset, effects: Effect[]): void {
-  const reached = offered < state.log.end ? offered : state.log.end;
+/** Raises the high watermark, capped at the log end offset. A lower value is stale and ignored. */
+export function raiseWatermark(state: PartitionState, target: Offset, effects: Effect[]): void {
+  const reached = target < state.log.end ? target : state.log.end;
   if (reached === state.watermark) return;
   if (reached < state.watermark && state.rules.raisesWatermark) return;
   state.watermark = reached;
@@ -40,8 +42,8 @@ export function raiseWatermark(state: PartitionState, offered: Offset, effects: 
 }
 
 /**
- * What a replica has stored as far as it counts for acks: reported in this epoch, at or above its
- * start. The leader's own end counts once it has stored all that it was elected with.
+ * A replica's stored end, or undefined until it has verified this epoch. That includes the leader,
+ * which must first store everything it had when it was elected.
  */
 export function countedEnd(
   state: PartitionState,

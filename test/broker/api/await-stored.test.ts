@@ -17,8 +17,8 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcHeaders } from '../../../proto/runtime/rpc.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { leaderOfOne, report } from '../replication/one-leader.ts';
-import { scriptedLeader } from '../replication/scripted-leader.ts';
+import { report, startLeader } from '../replication/support/leader-fixture.ts';
+import { scriptedLeader } from '../replication/support/scripted-leader.ts';
 
 const asked: AwaitStoredRequest = {
   ...{
@@ -36,7 +36,7 @@ const asker = () => ({
 });
 
 it('semi-sync is not reached by replicas that no election would ask for', async () => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   report(driver, 2, 1);
   const answer = awaitStored(driver, asked, world.clock, asker());
   await world.settle(1_500);
@@ -45,7 +45,7 @@ it('semi-sync is not reached by replicas that no election would ask for', async 
 });
 
 it('semi-sync is reached once its members are committed and have stored it', async () => {
-  const { world, driver, proposals } = await leaderOfOne();
+  const { world, driver, proposals } = await startLeader();
   report(driver, 3, 1);
   const answer = awaitStored(driver, asked, world.clock, asker());
   await world.settle();
@@ -53,21 +53,21 @@ it('semi-sync is reached once its members are committed and have stored it', asy
   expect(semiSync).toBe('open');
   const committed = { isr: nodes(1, 3), semiSyncMembers: nodes(1, 3), semiSyncReplicas: 2 };
   driver.step({
-    ...{ kind: 'proposal-answered', leaderEpoch: leaderEpoch(1), proposal },
-    answer: { kind: 'accepted', partitionEpoch: partitionEpoch(2), ...committed },
+    ...{ kind: 'proposal-resolved', leaderEpoch: leaderEpoch(1), proposal },
+    response: { kind: 'accepted', partitionEpoch: partitionEpoch(2), ...committed },
   });
   expect(await world.run(answer)).toEqual({ reached: true, storedBy: [1, 3], isrSize: 2 });
 });
 
 it('semi-sync is refused where the topic has none', async () => {
-  const { world, driver } = await leaderOfOne({ semiSyncReplicas: 0 });
+  const { world, driver } = await startLeader({ semiSyncReplicas: 0 });
   const answer = awaitStored(driver, asked, world.clock, asker());
   await expect(world.run(answer)).rejects.toMatchObject({ code: 'SEMI_SYNC_OFF' });
 });
 
 it('semi-sync that degrades is not reached, and is waited for as long as was asked', async () => {
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-  const { world, driver } = await leaderOfOne(degrades);
+  const { world, driver } = await startLeader(degrades);
   const answer = awaitStored(driver, asked, world.clock, asker());
   const untilMs = world.clock.now() + asked.timeoutMs;
   await world.settle(200);
@@ -78,7 +78,7 @@ it('semi-sync that degrades is not reached, and is waited for as long as was ask
 
 it('a question about records that there are not takes from no write its time to degrade', async () => {
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-  const { world, driver } = await leaderOfOne(degrades);
+  const { world, driver } = await startLeader(degrades);
   const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
   const beyond = { ...asked, endOffset: offset(1_000_000), timeoutMs: 10 };
   const answer = awaitStored(driver, beyond, world.clock, asker());
@@ -94,7 +94,7 @@ it('a question about records that there are not takes from no write its time to 
 
 it('a question that was asked before its records were written takes from them no time to degrade', async () => {
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-  const { world, driver, produce } = await leaderOfOne(degrades);
+  const { world, driver, produce } = await startLeader(degrades);
   const early = { ...asked, endOffset: offset(2), timeoutMs: 60_000 };
   void awaitStored(driver, early, world.clock, asker());
   await world.settle(200);
@@ -106,7 +106,7 @@ it('a question that was asked before its records were written takes from them no
 });
 
 it('a question about records that there are not keeps no leader that is cut off from giving way', async () => {
-  const { world, driver, proposals } = await leaderOfOne({ semiSyncOnTimeout: 'degrade' });
+  const { world, driver, proposals } = await startLeader({ semiSyncOnTimeout: 'degrade' });
   const all = { isr: nodes(1, 2, 3), semiSyncMembers: nodes(1, 2, 3) };
   const facts = { ...all, partitionEpoch: partitionEpoch(2) };
   driver.step({ kind: 'metadata', metadata: metadata(facts, { semiSyncOnTimeout: 'degrade' }) });
@@ -124,7 +124,7 @@ it('a question about records that there are not keeps no leader that is cut off 
 });
 
 it('under the next leader what it holds is judged, and what it does not hold is lost', async () => {
-  const { world, driver, produce } = await leaderOfOne();
+  const { world, driver, produce } = await startLeader();
   const isr = { isr: nodes(1, 3), partitionEpoch: partitionEpoch(2) };
   driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(2), ...isr }) });
   await world.settle();
@@ -144,7 +144,7 @@ it.each([
   [{ replicas: 2 }, true],
   [{ replicas: 3 }, false],
 ] as const)('%o where a member in sync lacks it and another has it: %s', async (level, reached) => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   report(driver, 2, 1);
   report(driver, 3, 0);
   const answer = await world.run(awaitStored(driver, { ...asked, ...level }, world.clock, asker()));
@@ -153,7 +153,7 @@ it.each([
 
 /** A call that has waited for half a minute. */
 async function waitingLong(level: Partial<AwaitStoredRequest>) {
-  const leader = await leaderOfOne(
+  const leader = await startLeader(
     {},
     scriptedLeader(() => {}),
   );
@@ -196,7 +196,7 @@ it('a leader that is deposed meanwhile sends who waits to the next one', async (
 });
 
 it('a leader that has not heard of the epoch of the receipt tells of no loss', async () => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const answer = awaitStored(
     driver,
     { ...asked, leaderEpoch: leaderEpoch(2) },
@@ -207,7 +207,7 @@ it('a leader that has not heard of the epoch of the receipt tells of no loss', a
 });
 
 it('who names no epoch is told so, and of no loss', async () => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const answer = awaitStored(
     driver,
     { ...asked, leaderEpoch: leaderEpoch(0) },

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { scanBatches } from '../../../client/reader/fetch-buffer.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { loneReplica } from '../replication/lone-replica.ts';
-import { scriptedLeader } from '../replication/scripted-leader.ts';
+import { startReplica } from '../replication/support/replica-fixture.ts';
+import { scriptedLeader } from '../replication/support/scripted-leader.ts';
 import { batch } from '../storage/batches.ts';
 import { readerOf, room } from './reader-of.ts';
 
@@ -23,7 +23,7 @@ async function cutFollower() {
     const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(3), bytes: bytes.length };
     send({ batches: [sent] }, bytes);
   });
-  const { world, driver } = await loneReplica(2, endpoint, { tailCacheBytes: 0 });
+  const { world, driver } = await startReplica(2, endpoint, { tailCacheBytes: 0 });
   driver.step({ kind: 'metadata', metadata: metadata({}) });
   await world.settle(20_000);
   const cut = async (): Promise<void> => {

@@ -9,7 +9,7 @@ import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { leaderOfOne, report as reportTo } from '../replication/one-leader.ts';
+import { report as reportTo, startLeader } from '../replication/support/leader-fixture.ts';
 
 function askToDelete(clock: Clock, replica: PartitionDriver, before: number, meant?: TopicId) {
   const topic = { topicId: replica.topicId, name: 'orders', batchBytesMax: 1 };
@@ -26,7 +26,7 @@ function askToDelete(clock: Clock, replica: PartitionDriver, before: number, mea
  * topic, where one is meant.
  */
 async function deleting(meant?: TopicId) {
-  const { world, driver, produce, commit } = await leaderOfOne();
+  const { world, driver, produce, commit } = await startLeader();
   await produce(2);
   await commit();
   const answer = askToDelete(world.clock, driver, 1, meant);
@@ -94,7 +94,7 @@ it('another leader has to be asked again', async () => {
 });
 
 it('a new leader does not call out of range what the one before may have acknowledged', async () => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const next = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(2) };
   driver.step({ kind: 'metadata', metadata: metadata(next) });
   await world.settle();
@@ -111,7 +111,7 @@ it('of a topic that was made again under the same name nothing is deleted', asyn
 });
 
 it('a topic that there is not is told as such, and nobody looks for its leader', async () => {
-  const { world } = await leaderOfOne();
+  const { world } = await startLeader();
   const message = 'no topic "nowhere"';
   const partitions: HostedPartitions = {
     find: () => ({ kind: 'failed', failure: failureOf('UNKNOWN_TOPIC', { message }) }),

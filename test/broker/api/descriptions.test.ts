@@ -8,7 +8,7 @@ import { after, state, topicWith } from '../../proto/metadata/metadata-builders.
 import { stall } from '../../proto/runtime/stall.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { imageWithTopics } from '../coordinator/group/group-builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { KnownMetadata } from './known-metadata.ts';
 import { servedGroups } from './served-groups.ts';
 
@@ -27,7 +27,7 @@ async function stalledTopic() {
   onTestFinished(() => bed.close());
   const source = new KnownMetadata();
   source.take(after(source.image, topicWith(state([1, 2]))));
-  const { driver: replica } = await leaderOfOne();
+  const { driver: replica } = await startLeader();
   replica.log.bytesBetween = () => wait().then(() => 0);
   const topic = { topicId: replica.topicId, name: 'orders', batchBytesMax: 2 ** 20 };
   registerAdmin(bed.server, {

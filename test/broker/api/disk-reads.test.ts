@@ -5,7 +5,7 @@ import { type FetchResponse, fetchService } from '../../../proto/generated/highw
 import type { TopicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { hang, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { coldLeader, coldNode, count, filled, nameOf, nodeOf, read, reads } from './fetch-node.ts';
 
 const asked = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
@@ -47,7 +47,7 @@ it('a fetch that names a large batch many times stops reading once its answer is
 });
 
 it('a fetch that waits does not miss what came for one partition while the disk was read for another', async () => {
-  const [busy, cold] = await Promise.all([leaderOfOne(), coldLeader()]);
+  const [busy, cold] = await Promise.all([startLeader(), coldLeader()]);
   const disk = cold.world.disk.faults.add(onOperation('read'), hang);
   const { channel, settle } = await nodeOf([busy, cold]);
   const both = { ...asked, maxWaitMs: 60_000, minBytes: 100, partitions: reads.slice(0, 2) };
@@ -61,7 +61,7 @@ it('a fetch that waits does not miss what came for one partition while the disk 
 });
 
 it('what is being read for one partition keeps its room, though a later one in memory fills an answer', async () => {
-  const [cold, busy] = await Promise.all([coldLeader(), leaderOfOne()]);
+  const [cold, busy] = await Promise.all([coldLeader(), startLeader()]);
   await busy.produce(1, 2_000);
   await busy.commit();
   const { channel, settle } = await nodeOf([cold, busy]);
@@ -75,7 +75,7 @@ it('what is being read for one partition keeps its room, though a later one in m
 });
 
 it('a partition that was written to while the disk was read for another is not told to be caught up', async () => {
-  const [idle, cold] = await Promise.all([leaderOfOne(), coldLeader()]);
+  const [idle, cold] = await Promise.all([startLeader(), coldLeader()]);
   await idle.commit();
   const stuck = cold.world.disk.faults.add(onOperation('read'), hang);
   const { channel, settle } = await nodeOf([idle, cold]);

@@ -5,7 +5,7 @@ import type { TopicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import {
   coldLeader,
   coldNode,
@@ -84,7 +84,7 @@ it('a partition that found no room in the answer is not told to be read to its e
 });
 
 it('a partition on the disk has its share of an answer beside one that always has something new', async () => {
-  const [busy, cold] = await Promise.all([leaderOfOne(), coldLeader()]);
+  const [busy, cold] = await Promise.all([startLeader(), coldLeader()]);
   await busy.commit();
   const { channel, settle } = await nodeOf([busy, cold]);
   const response = channel.unary(
@@ -124,7 +124,7 @@ const lowered = 1024;
 it.each([2 ** 20, lowered])(
   'an answer with large batches fits a client that takes 4 MiB, as most do; the topic takes %i',
   async (taken) => {
-    const leaders = await Promise.all(Array.from({ length: 5 }, () => leaderOfOne()));
+    const leaders = await Promise.all(Array.from({ length: 5 }, () => startLeader()));
     for (const leader of leaders) {
       await leader.produce(1, 2 ** 20 - 100);
       await leader.commit();
@@ -150,7 +150,7 @@ const most = limits.maxClientMessageBytes - 1_000;
 it.each([most + 500, lowered])(
   'so does each message of a stream, where one batch nearly fills it; the topic takes %i',
   async (taken) => {
-    const leaders = await Promise.all([leaderOfOne(), leaderOfOne()]);
+    const leaders = await Promise.all([startLeader(), startLeader()]);
     for (const [at, leader] of leaders.entries()) {
       await leader.produce(1, at === 0 ? 300_000 : most);
       await leader.commit();
@@ -197,7 +197,7 @@ it('partitions that are not read are told of in messages no larger than was aske
 });
 
 it('a stream brings nothing of a read that ends where it begins', async () => {
-  const leader = await leaderOfOne();
+  const leader = await startLeader();
   await leader.commit();
   const { channel, settle } = await nodeOf([leader]);
   const received: FetchResponse['partitions'][number][] = [];
@@ -210,7 +210,7 @@ it('a stream brings nothing of a read that ends where it begins', async () => {
 });
 
 it('a partition that is far behind takes no more of an answer than its read allows, and leaves the rest', async () => {
-  const leaders = await Promise.all([leaderOfOne(), leaderOfOne(), leaderOfOne()]);
+  const leaders = await Promise.all([startLeader(), startLeader(), startLeader()]);
   for (const leader of leaders) {
     for (let at = 0; at < 10; at++) await leader.produce(1, 1_000);
     await leader.commit();
@@ -234,7 +234,7 @@ it.each([
 ])(
   'a bound above one read of the log is used up by batches of %i',
   async (bytes, batches, next) => {
-    const leader = await leaderOfOne();
+    const leader = await startLeader();
     for (let at = 0; at < batches; at++) await leader.produce(1, bytes);
     await leader.commit();
     const { channel, settle } = await nodeOf([leader]);
@@ -252,7 +252,7 @@ it.each([
 it.each([2_000, 2_025, 2_050])(
   'small batches and their part stay within a message of %i bytes',
   async (maxMessageBytes) => {
-    const leader = await leaderOfOne();
+    const leader = await startLeader();
     for (let at = 1; at < 100; at++) await leader.produce(1, 10);
     await leader.commit();
     const { channel, settle } = await nodeOf([leader]);

@@ -12,7 +12,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 
 export const count = 12;
 export const nameOf = (at: number): TopicId =>
@@ -28,13 +28,13 @@ export const reads = Array.from({ length: count }, (_, at) => ({ ...read, topicI
 
 /** A leader whose one record is readable, and nowhere but on its disk. */
 export async function coldLeader() {
-  const leader = await leaderOfOne({}, noPeers, { tailCacheBytes: 0 });
+  const leader = await startLeader({}, noPeers, { tailCacheBytes: 0 });
   await leader.commit();
   expect(leader.driver.highWatermark).toBe(1);
   return leader;
 }
 
-type Hosted = Pick<Awaited<ReturnType<typeof leaderOfOne>>, 'world' | 'driver'>;
+type Hosted = Pick<Awaited<ReturnType<typeof startLeader>>, 'world' | 'driver'>;
 
 /** A node that hosts all these partitions. `taken`: the largest batch of all topics, or of each. */
 export async function nodeOf(

@@ -6,7 +6,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { oneOf } from '../../chaos/faults/fault.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { nameOf, nodeOf, read, sizeOf } from './fetch-node.ts';
 
@@ -17,7 +17,7 @@ const sum = (all: readonly number[]): number => all.reduce((one, other) => one +
 
 /** Each batch has one record, so `lengths` are by offset. */
 async function logOf(random: SeededRandom, tailCacheBytes: number, kinds: number) {
-  const leader = await leaderOfOne({}, noPeers, { tailCacheBytes });
+  const leader = await startLeader({}, noPeers, { tailCacheBytes });
   const lengths = [batch({ baseOffset: 0, count: 1, payload: 10 }).length];
   const write = async (payload: number): Promise<void> => {
     lengths.push(batch({ baseOffset: 0, count: 1, payload }).length);

@@ -11,7 +11,7 @@ import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 
 let bed: MemoryRpcFixture;
 
@@ -23,7 +23,7 @@ afterEach(() => bed.close());
 
 /** A leader and a caller who gives up after 100 ms and tells how many waits are left: each has a timer. */
 async function leader() {
-  const { driver } = await leaderOfOne();
+  const { driver } = await startLeader();
   const topic = { topicId: driver.topicId, name: 'orders', batchBytesMax: 2 ** 20 };
   const partitions: HostedPartitions = {
     find: () => ({ kind: 'hosted', topic, replica: driver }),

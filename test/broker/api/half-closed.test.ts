@@ -12,7 +12,7 @@ import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { StreamMethod } from '../../../proto/runtime/rpc.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 
 let bed: MemoryRpcFixture;
 
@@ -51,7 +51,7 @@ async function ask<Request, Response>(method: StreamMethod<Request, Response>, r
 }
 
 it('gets the receipts of what it has written', async () => {
-  const { driver, commit } = await leaderOfOne();
+  const { driver, commit } = await startLeader();
   registerProduce(bed.server, { ...services(driver), producerIds: undefined as never });
   const { topicId, partition } = driver;
   const records = [{ value: Buffer.from('x'), headers: [] }];
@@ -66,7 +66,7 @@ it('gets the receipts of what it has written', async () => {
 });
 
 it('gets the records that its credit allows', async () => {
-  const { driver, produce, commit } = await leaderOfOne();
+  const { driver, produce, commit } = await startLeader();
   await produce();
   await commit();
   registerFetch(bed.server, { ...services(driver), proof: undefined as never });
@@ -80,7 +80,7 @@ it('gets the records that its credit allows', async () => {
 });
 
 it('gets the records of the range that it has asked for', async () => {
-  const { driver, produce, commit } = await leaderOfOne();
+  const { driver, produce, commit } = await startLeader();
   for (let n = 0; n < 3; n++) await produce();
   await commit();
   registerFetch(bed.server, { ...services(driver), proof: undefined as never });

@@ -12,7 +12,7 @@ import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { GrpcFixture } from '../../proto/rpc/grpc/grpc-fixture.ts';
 import { SlowWork } from '../../proto/rpc/grpc/slow-work.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { filled } from './fetch-node.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
@@ -52,7 +52,7 @@ async function metadataNode() {
 async function fetchNode() {
   const work = new SlowWork();
   const bed = new GrpcFixture({ clock: work.clock });
-  const { driver, produce, commit } = await leaderOfOne();
+  const { driver, produce, commit } = await startLeader();
   const { topicId, partition } = driver;
   const topic = { topicId, name: 'orders', batchBytesMax: 2 ** 20 };
   const seen = { waiting: 0 };

@@ -6,7 +6,7 @@ import {
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { produceBed } from './produce-bed.ts';
@@ -22,7 +22,7 @@ function writeOf(bytes: Buffer, more: Partial<PartitionWrite> = {}): PartitionWr
 }
 
 async function producing() {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const bed = produceBed(driver);
   const channel = await bed.start();
   /** Sends one message so many times; tells the pieces of memory that the log keeps for it. */

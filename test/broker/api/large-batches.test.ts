@@ -4,13 +4,13 @@ import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { coldLeader, filled, nameOf, nodeOf, reads } from './fetch-node.ts';
 
 const asked = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
 
 async function warmLeader() {
-  const leader = await leaderOfOne();
+  const leader = await startLeader();
   await leader.commit();
   return leader;
 }

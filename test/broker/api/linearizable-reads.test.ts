@@ -16,7 +16,7 @@ import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { after, state } from '../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { topic } from '../storage/log-world.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
@@ -25,7 +25,7 @@ const read = { ...place, offset: offset(0), maxBytes: 0, tag: 0 };
 
 /** Node 1 has one record and leads, as far as its replica has heard; node 2 has taken over. */
 async function deposedLeader() {
-  const { driver, commit } = await leaderOfOne();
+  const { driver, commit } = await startLeader();
   await commit();
   const bed = new MemoryRpcFixture();
   const known = new KnownMetadata();

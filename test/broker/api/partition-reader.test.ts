@@ -8,13 +8,13 @@ import {
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { metadata } from '../replication/core/builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
-import { scriptedLeader } from '../replication/scripted-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
+import { scriptedLeader } from '../replication/support/scripted-leader.ts';
 import { nameOf, nodeOf, read } from './fetch-node.ts';
 
 /** Batches end at 1, 4 and 5, and all can be read. */
 async function served() {
-  const leader = await leaderOfOne(
+  const leader = await startLeader(
     {},
     scriptedLeader(() => {}),
   );

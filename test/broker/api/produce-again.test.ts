@@ -8,13 +8,13 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { metadata } from '../replication/core/builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 
 /** A leader with one record; a client sends batches of 5 kB to it. */
 async function sending() {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const bed = new MemoryRpcFixture();
   const traffic = new TrafficStats();
   let batchBytesMax = 10_000;

@@ -1,12 +1,12 @@
 /** The orderly end of a stream of writes says that what has no answer was not taken. */
 import { expect, it } from 'vitest';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { produceBed } from './produce-bed.ts';
 
 it('a server that stops answers the writes that it has taken, then ends the stream and takes no more', async () => {
-  const { driver, world, commit } = await leaderOfOne();
+  const { driver, world, commit } = await startLeader();
   const bed = produceBed(driver);
   const heard: unknown[] = [];
   const stream = (await bed.start()).stream(produceService.produceStream, {

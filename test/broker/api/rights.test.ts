@@ -16,7 +16,7 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcHeaders, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { KnownMetadata } from './known-metadata.ts';
@@ -115,7 +115,7 @@ function options(headers: RpcHeaders) {
 }
 
 it.each(calls)('%s is refused to who has every other role', async (_, wrongRole, ask) => {
-  const { driver, commit } = await leaderOfOne();
+  const { driver, commit } = await startLeader();
   await commit();
   const bed = new MemoryRpcFixture();
   const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };

@@ -12,7 +12,7 @@ import { rejection } from '../../client/support/rejection.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { topic } from '../storage/log-world.ts';
 import { coldLeader } from './fetch-node.ts';
 
@@ -43,7 +43,7 @@ async function asking(driver: PartitionDriver) {
 }
 
 it('a new leader does not deny a record that it cannot tell of yet', async () => {
-  const { world, driver } = await leaderOfOne();
+  const { world, driver } = await startLeader();
   const { bed, ask } = await asking(driver);
   const answered = async () => {
     const answer = ask(1, 60_000);

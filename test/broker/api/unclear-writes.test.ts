@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { produceBed } from './produce-bed.ts';
@@ -27,7 +27,7 @@ it.each([
   ],
   ['records beside bytes of nobody', { records, batchBytes: 0 }, `has ${length} bytes: expected 0`],
 ])('a write with %s is refused, and told why', async (_, write, why, batches = [bytes]) => {
-  const { driver } = await leaderOfOne();
+  const { driver } = await startLeader();
   const bed = produceBed(driver);
   const channel = await bed.start();
   const partitions = [{ topicId: topic, topic: '', partition: partitionNumber(0), ...write }];

@@ -13,7 +13,7 @@ import { ConnectionLoad } from '../../../proto/rpc/connection-load.ts';
 import { liveBufferBytes } from '../../support/live-heap.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { coldLeader, filled, read as fromStart, nameOf, nodeOf, reads } from './fetch-node.ts';
 
 const batchCount = 12;
@@ -22,7 +22,7 @@ const readers = 5;
 const bytesMax = 2 ** 20;
 
 it('streams that nobody reads hold little more than the bound together, and go on once they are read', async () => {
-  const { driver, world, produce, commit } = await leaderOfOne({}, noPeers, { tailCacheBytes: 0 });
+  const { driver, world, produce, commit } = await startLeader({}, noPeers, { tailCacheBytes: 0 });
   for (let at = 1; at < batchCount; at++) await produce(1, batchBytes);
   await commit();
   const bed = new MemoryRpcFixture();
@@ -118,7 +118,7 @@ it('small batches from the disk count as what they are, so that one answer has t
 });
 
 it('a stream that nobody reads does not keep the message of each small batch, and goes on once it is read', async () => {
-  const leader = await leaderOfOne();
+  const leader = await startLeader();
   const { channel, settle, traffic } = await nodeOf([leader]);
   let end = 0;
   const stream = channel.stream(fetchService.fetchStream, {
@@ -148,7 +148,7 @@ it('a stream that nobody reads does not keep the message of each small batch, an
 });
 
 it('a fetch that waits for its minimum does not keep the message of each small batch', async () => {
-  const leader = await leaderOfOne({}, noPeers, { tailCacheBytes: 4_000 });
+  const leader = await startLeader({}, noPeers, { tailCacheBytes: 4_000 });
   await leader.commit();
   const { channel, settle } = await nodeOf([leader]);
   const asked = { maxWaitMs: 5_000, minBytes: 1e6, maxBytes: 0, level: 'leader' } as const;

@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { produceBed } from './produce-bed.ts';
 
 it('a write without a level is answered once every member of the in-sync set has it', async () => {
-  const { world, driver, commit } = await leaderOfOne();
+  const { world, driver, commit } = await startLeader();
   const bed = produceBed(driver);
   const channel = await bed.start();
   const bytes = batch({ baseOffset: 0 });

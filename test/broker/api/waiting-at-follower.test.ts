@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { metadata } from '../replication/core/builders.ts';
-import { loneReplica } from '../replication/lone-replica.ts';
-import { scriptedLeader } from '../replication/scripted-leader.ts';
+import { startReplica } from '../replication/support/replica-fixture.ts';
+import { scriptedLeader } from '../replication/support/scripted-leader.ts';
 import { batch } from '../storage/batches.ts';
 import { nameOf, nodeOf, read } from './fetch-node.ts';
 
@@ -18,7 +18,7 @@ it('who waits at a follower for what the next leader lacks is told, though nothi
     const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(1), bytes: bytes.length };
     send({ batches: [sent] }, bytes);
   });
-  const follower = await loneReplica(2, endpoint);
+  const follower = await startReplica(2, endpoint);
   const { channel, settle } = await nodeOf([follower]);
   follower.driver.step({ kind: 'metadata', metadata: metadata({}) });
   await follower.world.settle(20_000);

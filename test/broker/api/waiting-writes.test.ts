@@ -16,7 +16,7 @@ import { ServerStream, ServerUnary } from '../../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { liveBufferBytes, liveCount, liveHeapBytes } from '../../support/live-heap.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { startLeader } from '../replication/support/leader-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { produceBed } from './produce-bed.ts';
@@ -26,7 +26,7 @@ const bounds = { pendingWritesPauseThreshold: 512, maxPendingWrites: 2048 };
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
 
 async function stalledNode(within = bounds) {
-  const { driver, world, commit } = await leaderOfOne();
+  const { driver, world, commit } = await startLeader();
   const bed = produceBed(driver, 'orders', within);
   const { address } = await bed.start();
   const place = { topicId: driver.topicId, topic: '', partition: driver.partition };

@@ -12,7 +12,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { silentLogger as logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+import { createManager } from '../replication/support/manager-fixture.ts';
 import { createMembership, emptyRegistration, sessionMs } from './membership-fixture.ts';
 
 const empty = Buffer.alloc(0);
@@ -72,10 +72,10 @@ describe('MembershipDriver', () => {
   });
 
   it('revokes a lease from all replicas if it expires while they are being notified', async () => {
-    const { world: storage, table, lease } = await tableOfNode2();
+    const { world: storage, manager, lease } = await createManager();
     const led = [0, 1, 2].map((at) => state([2], { partition: partitionNumber(at) }));
-    await storage.run(table.start(after(clusterOf(1, 2, 3), topicWith(...led))));
-    table.leaseChanged(false);
+    await storage.run(manager.start(after(clusterOf(1, 2, 3), topicWith(...led))));
+    manager.leaseChanged(false);
 
     const world = createMemoryWorld();
     const [controller, broker] = [await world.node(1), await world.node(2)];
@@ -97,18 +97,18 @@ describe('MembershipDriver', () => {
           stalledMs = sessionMs;
           links.close();
         }
-        table.leaseChanged(isHeld);
+        manager.leaseChanged(isHeld);
       },
     });
-    lease.judge = () => membership.checkLease();
+    lease.check = () => membership.checkLease();
     membership.start();
     await world.until(() => stalledMs > 0);
 
     expect(membership.isLeaseHeld).toBe(false);
-    const held = Array.from(table.replicas(), (replica) => replica.state.isLeaseHeld);
+    const held = Array.from(manager.replicas(), (replica) => replica.state.isLeaseHeld);
     expect(held).toEqual([false, false, false]);
     membership.close();
-    table.stop();
+    manager.stop();
     await world.close();
   });
 });

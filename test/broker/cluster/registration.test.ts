@@ -24,7 +24,7 @@ describe('Registration', () => {
       const storageStamp = Buffer.from(
         JSON.stringify({ epoch: epoch ?? null, stamp, bootId: 'a' }),
       );
-      const logs = { storageStamp, damaged: () => damaged };
+      const logs = { storageStamp, damagedLogs: () => damaged };
       const registration = new Registration({
         ...identity,
         bootId: 'b',

@@ -1,42 +1,98 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import type { PartitionEvent } from '../../../broker/replication/core/effects.ts';
 import { ReplicaRuntime } from '../../../broker/replication/replica-runtime.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { silentLogger } from '../../../proto/runtime/logger.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
+import { createManager } from './support/manager-fixture.ts';
 
-it('very many replicas that need ticks leave the node most of its time', async () => {
-  const { world, table, node, lease } = await tableOfNode2();
-  const partitions = Array.from({ length: 20 }, (_, at) =>
-    state([2, 1, 3], { partition: partitionNumber(at) }),
-  );
-  const image = clusterOf(1, 2, 3);
-  await world.run(table.start(image));
-  table.apply(after(image, topicWith(...partitions)));
-  await world.run(table.settled());
-  const { clock } = world;
-  let spentMs = 0;
-  const surroundings = new ReplicaRuntime({
-    clock: {
-      now: () => clock.now() + spentMs,
-      wall: () => clock.wall(),
-      after: (ms, callback) => clock.after(ms, callback),
-      soon: (callback) => clock.soon(callback),
-    },
-    logger: silentLogger,
-    streams: node.streams,
-    controller: node.controller,
-    topicName: () => undefined,
-    checkLease: () => undefined,
-    onFailure: (error) => {
-      throw error;
-    },
+describe('ReplicaRuntime ticks', () => {
+  it('ticks less often when ticking all replicas is slow', async () => {
+    const { world, manager, node, lease } = await createManager();
+    const partitions = Array.from({ length: 20 }, (_, at) =>
+      state([2, 1, 3], { partition: partitionNumber(at) }),
+    );
+    const image = clusterOf(1, 2, 3);
+    await world.run(manager.start(image));
+    manager.apply(after(image, topicWith(...partitions)));
+    await world.run(manager.settled());
+    const { clock } = world;
+    let spentMs = 0;
+    const runtime = new ReplicaRuntime({
+      clock: {
+        now: () => clock.now() + spentMs,
+        wall: () => clock.wall(),
+        after: (ms, callback) => clock.after(ms, callback),
+        soon: (callback) => clock.soon(callback),
+      },
+      logger: silentLogger,
+      streams: node.streams,
+      controller: node.controller,
+      topicName: () => undefined,
+      checkLease: () => undefined,
+      onFailure: (error) => {
+        throw error;
+      },
+    });
+    // Each step takes two milliseconds.
+    lease.check = () => (spentMs += 2);
+    for (const driver of manager.replicas()) runtime.requestTicks(driver);
+    await world.time.advance(1_000);
+    expect(spentMs).toBeGreaterThan(100);
+    expect(spentMs).toBeLessThan(300);
+    manager.stop();
   });
-  // Each step takes two milliseconds.
-  lease.judge = () => (spentMs += 2);
-  for (const driver of table.replicas()) surroundings.wantTicks(driver);
-  await world.time.advance(1_000);
-  expect(spentMs).toBeGreaterThan(100);
-  expect(spentMs).toBeLessThan(300);
-  table.stop();
+});
+
+describe('ReplicaRuntime event logging', () => {
+  function eventLogger(clock: Clock, logger: Logger) {
+    const closable = { close() {} };
+    const runtime = new ReplicaRuntime({
+      clock,
+      logger,
+      streams: closable,
+      controller: closable,
+      topicName: () => 'orders',
+    } as never);
+    const emit = (event: PartitionEvent['event'], count: number): void => {
+      for (let partition = 0; partition < count; partition++)
+        runtime.record({ partition } as never, { event } as never);
+    };
+    return { runtime, emit };
+  }
+
+  it('logs ten lines and a summary for an event on thousands of replicas, and the rest at debug', async () => {
+    const time = new VirtualTime();
+    const lines: string[] = [];
+    let details = 0;
+    const logger: Logger = {
+      ...silentLogger,
+      info: (event, message) => void lines.push(`${event}: ${message}`),
+      debug: () => void details++,
+    };
+    const { runtime, emit } = eventLogger(time.clockFor('broker'), logger);
+    emit('became-leader', 5_000);
+    emit('stepped-down', 3);
+    await time.advance(1_100);
+    expect(lines).toHaveLength(10 + 3 + 1);
+    expect(details).toBe(4_990);
+    expect(lines.at(-1)).toMatch(/^became-leader: This broker .*\(4990 similar/);
+    // The next window starts afresh, and closing flushes its summary.
+    emit('became-leader', 11);
+    runtime.close();
+    expect(lines).toHaveLength(14 + 10 + 1);
+    expect(lines.at(-1)).toContain('(1 similar');
+  });
+
+  it('logs data loss and its summary as warnings, however many ordinary truncations came first', () => {
+    const warned: string[] = [];
+    const logger: Logger = { ...silentLogger, warn: (event) => void warned.push(event) };
+    const { runtime, emit } = eventLogger(new VirtualTime().clockFor('broker'), logger);
+    emit('truncated', 50);
+    emit('committed-records-truncated', 50);
+    runtime.close();
+    expect(warned).toEqual(Array.from({ length: 10 + 1 }, () => 'committed-records-truncated'));
+  });
 });

@@ -103,7 +103,7 @@ export function onCut(world: World, node: NodeId, effect: CutEffect): void {
   if (effect.kind === 'halt' && !isOverBudget) {
     throw new Violation(`S12 node ${node} would cut to ${effect.truncateTo} below its watermark`);
   }
-  if (effect.kind === 'truncate' && effect.isKeptAside) {
+  if (effect.kind === 'truncate' && effect.keepCopy) {
     throw new Violation(`S12 node ${node} cut to ${effect.to}, below its watermark`);
   }
 }

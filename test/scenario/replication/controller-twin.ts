@@ -3,8 +3,8 @@
  * itself is the production function.
  */
 
-import type { AnswerPromise, IsrProposal } from '../../../broker/replication/core/effects.ts';
-import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
+import type { IsrProposal, SendElectionReport } from '../../../broker/replication/core/effects.ts';
+import type { ProposalOutcome } from '../../../broker/replication/core/inputs.ts';
 import type { PartitionMetadata } from '../../../broker/replication/core/metadata.ts';
 import {
   type ElectionReport,
@@ -100,7 +100,11 @@ export function replaceController(controller: Controller): void {
   controller.answers = [];
 }
 
-export function answerRound(controller: Controller, from: NodeId, answer: AnswerPromise): void {
+export function answerRound(
+  controller: Controller,
+  from: NodeId,
+  answer: SendElectionReport,
+): void {
   controller.production?.answer(from, answer);
   if (controller.leader !== undefined || answer.leaderEpoch !== controller.leaderEpoch) return;
   if (controller.registered.get(from) !== answer.brokerEpoch) return;
@@ -156,7 +160,7 @@ export function decideProposal(
   from: NodeId,
   proposal: IsrProposal,
   isUp: (node: NodeId) => boolean,
-): ProposalAnswer {
+): ProposalOutcome {
   const { registered, production } = controller;
   if (production !== undefined) {
     const answer = production.propose(from, proposal);
@@ -262,7 +266,7 @@ function publish(controller: Controller): void {
       semiSyncReplicas: options.semiSyncReplicas,
       semiSyncTimeoutMs: 10_000,
       semiSyncOnTimeout: options.semiSyncOnTimeout ?? 'fail',
-      lagTimeMaxMs: 5_000,
+      maxLagTimeMs: 5_000,
     },
   });
 }

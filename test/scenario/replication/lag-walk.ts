@@ -5,15 +5,15 @@
  */
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
-import { createPartition, step } from '../../../broker/replication/core/partition.ts';
 import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
+import { createPartition, step } from '../../../broker/replication/core/state-machine.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { Violation } from './violation.ts';
 
-const lagTimeMaxMs = 5_000;
+const maxLagTimeMs = 5_000;
 const tickMs = 200;
 
 /** One follower as the model has it. */
@@ -105,7 +105,7 @@ class LagWalk {
     const verdict = { kind: 'fresh' } as const;
     const plain = { expectedOffset: undefined, isDiskFull: false, acks: 'leader' } as const;
     this.#feed({ kind: 'produce', token, count: 1, ...times, verdict, ...plain });
-    this.#feed({ kind: 'stored', end: this.#core.log.end, cuts: 0 });
+    this.#feed({ kind: 'stored', end: this.#core.log.end, truncations: 0 });
   }
 
   #store(follower: Follower): void {
@@ -169,7 +169,7 @@ class LagWalk {
     for (const one of this.#followers) {
       const behindMs = this.#servedMs - one.caughtUpMs;
       const isRemoved = this.#isr.includes(one.node) && !isr.includes(one.node);
-      if (!isRemoved || behindMs > lagTimeMaxMs) continue;
+      if (!isRemoved || behindMs > maxLagTimeMs) continue;
       throw new Violation(`B3.6 ${one.node} is removed after ${behindMs} ms of service behind`);
     }
     this.#isr = [...isr];
@@ -179,7 +179,7 @@ class LagWalk {
   /** A member without a stream goes, some ticks after its time. */
   #checkKept({ node, isOpen, openMs }: Follower): void {
     const behindMs = this.#servedMs - openMs;
-    if (isOpen || !this.#isr.includes(node) || behindMs <= lagTimeMaxMs + 5 * tickMs) return;
+    if (isOpen || !this.#isr.includes(node) || behindMs <= maxLagTimeMs + 5 * tickMs) return;
     throw new Violation(`B3.6 ${node} has had no stream for ${behindMs} ms, and is kept`);
   }
 
@@ -204,7 +204,7 @@ class LagWalk {
         semiSyncReplicas: 0,
         semiSyncTimeoutMs: 10_000,
         semiSyncOnTimeout: 'fail' as const,
-        lagTimeMaxMs,
+        maxLagTimeMs,
       },
     };
     this.#feed({ kind: 'metadata', metadata });

@@ -1,7 +1,7 @@
 /** Messages between the nodes of a test world: the effects that leave a node, until delivered. */
 
 import type { Effect } from '../../../broker/replication/core/effects.ts';
-import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
+import type { ProposalOutcome } from '../../../broker/replication/core/inputs.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, type LeaderEpoch } from '../../../proto/model/offset.ts';
 import { answerRound, type Controller, decideProposal, openRound } from './controller-twin.ts';
@@ -11,13 +11,13 @@ type Sent = Extract<
   Effect,
   {
     kind:
-      | 'answer-open'
+      | 'open-response'
       | 'open-stream'
       | 'report'
       | 'propose'
-      | 'answer-promise'
+      | 'election-report'
       | 'resign'
-      | 'hand-over-ready';
+      | 'transfer-ready';
   }
 >;
 
@@ -29,19 +29,19 @@ export type Message =
       readonly incarnation: number;
       readonly proposal: number;
       readonly leaderEpoch: LeaderEpoch;
-      readonly answer: ProposalAnswer;
+      readonly response: ProposalOutcome;
     };
 
 /** Delivers one message; of those in flight, any may be next. */
 export function deliver(world: World, index: number): void {
   const [message] = world.messages.splice(index, 1);
   if (message === undefined) return;
-  if ('answer' in message) {
-    const { to, leaderEpoch, proposal, answer } = message;
+  if ('response' in message) {
+    const { to, leaderEpoch, proposal, response } = message;
     const { core } = brokerOf(world, to);
     // An answer to an earlier incarnation died with its connection.
     if (core.brokerEpoch !== message.incarnation) return;
-    feed(world, to, { kind: 'proposal-answered', leaderEpoch, proposal, answer });
+    feed(world, to, { kind: 'proposal-resolved', leaderEpoch, proposal, response });
     return;
   }
   dispatch(world, message.from, message.effect, message.incarnation);
@@ -49,7 +49,7 @@ export function deliver(world: World, index: number): void {
 
 /** A message as one line, for transcripts and for choosing among those in flight. */
 export function describe(message: Message): string {
-  if ('answer' in message) return `proposal-answered to ${message.to}`;
+  if ('response' in message) return `proposal-resolved to ${message.to}`;
   const { effect, from } = message;
   const to = 'leader' in effect ? ` to ${effect.leader}` : '';
   const follower = 'follower' in effect ? ` to ${effect.follower}` : '';
@@ -67,27 +67,27 @@ function dispatch(world: World, from: NodeId, effect: Sent, incarnation: number)
       const { leader, ...reported } = effect;
       return feed(world, leader, { ...reported, kind: 'follower-reported', follower: from });
     }
-    case 'answer-open': {
+    case 'open-response': {
       const { follower, ...answered } = effect;
       // As the intake of a follower takes it: a leader also refuses a stream that it had started.
-      if (answered.answer.kind === 'refused')
+      if (answered.response.kind === 'rejected')
         return feed(world, follower, { kind: 'stream-closed', stream: answered.stream });
-      return feed(world, follower, { ...answered, kind: 'stream-answered' });
+      return feed(world, follower, { ...answered, kind: 'open-responded' });
     }
     case 'propose': {
       const { proposal } = effect;
-      const answer = decideProposal(controller, from, proposal, isUp(world));
+      const response = decideProposal(controller, from, proposal, isUp(world));
       const { leaderEpoch } = proposal;
-      const reply = { to: from, incarnation, proposal: proposal.proposal, leaderEpoch, answer };
+      const reply = { to: from, incarnation, proposal: proposal.proposal, leaderEpoch, response };
       world.messages.push(reply);
       refill(world);
       return;
     }
-    case 'answer-promise':
+    case 'election-report':
       return answerRound(controller, from, effect);
     case 'resign':
       return resign(controller, from, incarnation, effect.leaderEpoch);
-    case 'hand-over-ready':
+    case 'transfer-ready':
       if (controller.leader === from) openRound(controller, effect.successor);
       return;
   }

@@ -8,10 +8,10 @@ export type Place = NodeId | 'c';
 
 /** Who sent a message and who gets it. */
 export function ends(message: Message): readonly [Place, Place] {
-  if ('answer' in message) return ['c', message.to];
+  if ('response' in message) return ['c', message.to];
   const { effect, from } = message;
   if (effect.kind === 'open-stream' || effect.kind === 'report') return [from, effect.leader];
-  return effect.kind === 'answer-open' ? [from, effect.follower] : [from, 'c'];
+  return effect.kind === 'open-response' ? [from, effect.follower] : [from, 'c'];
 }
 
 /** Everything that can happen among these places happens, flushes included. */

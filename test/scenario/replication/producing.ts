@@ -30,7 +30,7 @@ function request(
 ): void {
   // The driver refuses while the log is being cut, and the core hears nothing of it.
   if (brokerOf(world, node).cut !== undefined) return;
-  world.requests.push({ id, acks, answer: '' });
+  world.requests.push({ id, acks, response: '' });
   const token = world.requests.length - 1;
   const { nowMs } = world;
   const deadlineMs = nowMs + 30_000;

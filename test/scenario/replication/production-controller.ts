@@ -4,8 +4,8 @@
  * The twin's fields follow the image, so that the checks read both alike.
  */
 
-import type { AnswerPromise, IsrProposal } from '../../../broker/replication/core/effects.ts';
-import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
+import type { IsrProposal, SendElectionReport } from '../../../broker/replication/core/effects.ts';
+import type { ProposalOutcome } from '../../../broker/replication/core/inputs.ts';
 import { partitionMetadata } from '../../../broker/replication/partition-metadata.ts';
 import type { PartitionProposal } from '../../../controller/state/core/alter-partitions.ts';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
@@ -112,7 +112,7 @@ export class ProductionController {
     this.#commit(decideRegistration(this.image, request, 'gone', this.#rules));
   }
 
-  propose(from: NodeId, asked: IsrProposal): ProposalAnswer {
+  propose(from: NodeId, asked: IsrProposal): ProposalOutcome {
     const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = asked;
     const outcome = this.#alter(from, asked.leaderBrokerEpoch, {
       leaderEpoch,
@@ -134,7 +134,7 @@ export class ProductionController {
     this.#alter(from, epoch, { leaderEpoch, resigns: true });
   }
 
-  answer(nodeId: NodeId, answered: AnswerPromise): void {
+  answer(nodeId: NodeId, answered: SendElectionReport): void {
     const { leaderEpoch, verifiedEpoch, storedEnd, isSuspect: suspect } = answered;
     const partition = partitionNumber(0);
     const answer = { topicId: theTopic, partition, leaderEpoch, verifiedEpoch, storedEnd, suspect };

@@ -1,8 +1,8 @@
 /** What a process finds on its disk at start, as the core takes it. */
 
-import { createPartition } from '../../../broker/replication/core/partition.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
+import { createPartition } from '../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { type Controller, currentMetadata } from './controller-twin.ts';

@@ -83,10 +83,10 @@ export function replay(transcript: Transcript, options: WorldOptions): string[] 
     const said = act(world, action.split(/\s+/), names);
     checkWorld(world);
     const answers = [...world.requests.entries()].filter(
-      ([index, { answer }]) => answer !== '' && !told.has(index),
+      ([index, { response }]) => response !== '' && !told.has(index),
     );
     for (const [index] of answers) told.add(index);
-    const replies = answers.map(([, { id, answer }]) => `${names[id]} ${answer}`);
+    const replies = answers.map(([, { id, response }]) => `${names[id]} ${response}`);
     return [...(said === '' ? [] : [said]), ...replies].join(', ');
   });
 }
@@ -151,7 +151,8 @@ function actOnNode(world: World, [verb = '', first = '', second = '']: readonly 
       return closeStreams(world, brokerOf(world, node(second)), at);
     case 'ask': {
       const epoch = brokerOf(world, at).core.metadata?.leaderEpoch;
-      if (epoch !== undefined) feed(world, at, { kind: 'promise-asked', leaderEpoch: epoch });
+      if (epoch !== undefined)
+        feed(world, at, { kind: 'repeat-election-report', leaderEpoch: epoch });
       return;
     }
     case 'tick': {
@@ -159,8 +160,8 @@ function actOnNode(world: World, [verb = '', first = '', second = '']: readonly 
       world.nowMs += ableToServeMs;
       return feed(world, at, { kind: 'tick', nowMs: world.nowMs, ableToServeMs });
     }
-    case 'hand-over':
-      return feed(world, at, { kind: 'hand-over', successor: node(second), deadlineMs: Infinity });
+    case 'transfer':
+      return feed(world, at, { kind: 'transfer', successor: node(second), deadlineMs: Infinity });
     default:
       throw new Error(`no such action: ${verb}`);
   }
@@ -169,7 +170,7 @@ function actOnNode(world: World, [verb = '', first = '', second = '']: readonly 
 function pass(world: World, [verb, kind, from = '', to = '']: readonly string[]): string {
   const index = world.messages.findIndex((message) => {
     const [sender, receiver] = ends(message);
-    const name = 'answer' in message ? 'proposal-answered' : message.effect.kind;
+    const name = 'response' in message ? 'proposal-resolved' : message.effect.kind;
     return name === kind && sender === place(from) && receiver === place(to);
   });
   if (index < 0) return 'no such message';

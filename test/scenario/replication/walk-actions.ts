@@ -94,7 +94,7 @@ export const actions = {
     const broker = pick(world.brokers, random);
     const metadata = broker?.core.metadata;
     if (broker === undefined || metadata === undefined) return;
-    feed(world, broker.node, { kind: 'promise-asked', leaderEpoch: metadata.leaderEpoch });
+    feed(world, broker.node, { kind: 'repeat-election-report', leaderEpoch: metadata.leaderEpoch });
   },
   round(world: World, random: Random) {
     if (world.controller.leaderEpoch <= 7 && random() < 0.7) openRound(world.controller);
@@ -126,8 +126,8 @@ export const actions = {
     const pending = leader.core.role.pending;
     if (pending === undefined) return;
     const { leaderEpoch, proposal } = pending.proposal;
-    const answer = { kind: 'unknown' } as const;
-    feed(world, leader.node, { kind: 'proposal-answered', leaderEpoch, proposal, answer });
+    const response = { kind: 'unknown' } as const;
+    feed(world, leader.node, { kind: 'proposal-resolved', leaderEpoch, proposal, response });
   },
   crash(world: World, random: Random) {
     const broker = pick(world.brokers, random);
@@ -211,7 +211,7 @@ function heartbeat(world: World, { node, core, applied }: TestBroker): void {
 }
 
 function isOfOpening(message: Message): boolean {
-  return 'effect' in message && ['open-stream', 'answer-open'].includes(message.effect.kind);
+  return 'effect' in message && ['open-stream', 'open-response'].includes(message.effect.kind);
 }
 
 function isOfStream(message: Message): boolean {

@@ -6,9 +6,9 @@
 
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
-import { step } from '../../../broker/replication/core/partition.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
+import { step } from '../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
 import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
 import type { ClusterRules } from '../../../controller/state/core/rules.ts';
@@ -39,7 +39,7 @@ export interface TestBroker {
   /** Epochs asked to be made durable and not yet so. */
   persisting: number[];
   /** The cut that is under way: until it ends, the disk has what is to go. */
-  cut?: { readonly to: number; readonly cuts: number } | undefined;
+  cut?: { readonly to: number; readonly truncations: number } | undefined;
   /** How many of the controller's versions this broker has applied. */
   applied: number;
   /** How many there were before those that this process is told. */
@@ -71,7 +71,7 @@ export interface World {
   messages: Message[];
   readonly ghost: Ghost;
   /** Every request: its record, its level and, once answered, how. */
-  requests: { readonly id: number; readonly acks: Acks; answer: string }[];
+  requests: { readonly id: number; readonly acks: Acks; response: string }[];
   records: number;
   nowMs: number;
   /** What happened, for people; undefined: nobody reads it. */
@@ -123,8 +123,8 @@ export function flush(world: World, node: NodeId, count = Infinity): void {
   const broker = brokerOf(world, node);
   if (broker.cut !== undefined) return;
   broker.storedEnd = Math.min(broker.records.length, broker.storedEnd + count);
-  const { cuts } = broker.core.log;
-  feed(world, node, { kind: 'stored', end: offset(broker.storedEnd), cuts });
+  const { truncations } = broker.core.log;
+  feed(world, node, { kind: 'stored', end: offset(broker.storedEnd), truncations });
 }
 
 /** Finishes the cut that is under way, if there is one. */
@@ -134,7 +134,7 @@ export function endCut(world: World, broker: TestBroker): void {
   broker.cut = undefined;
   broker.records.length = cut.to;
   broker.storedEnd = Math.min(broker.storedEnd, cut.to);
-  feed(world, broker.node, { kind: 'truncated', cuts: cut.cuts });
+  feed(world, broker.node, { kind: 'truncated', truncations: cut.truncations });
 }
 
 /** Finishes the writes of verified epochs. */
@@ -250,19 +250,19 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
     case 'reply': {
       const { result } = effect;
       const request = world.requests[effect.token];
-      if (request === undefined || request.answer !== '') throw new Violation('answered twice');
-      request.answer = result.kind === 'failed' ? `${result.code} ${result.outcome}` : 'acked';
+      if (request === undefined || request.response !== '') throw new Violation('answered twice');
+      request.response = result.kind === 'failed' ? `${result.code} ${result.outcome}` : 'acked';
       if (result.kind === 'failed') return;
-      if (result.receipt.isDegraded) request.answer = 'acked degraded';
+      if (result.receipt.isDegraded) request.response = 'acked degraded';
       return onAck(world, broker, request, result.receipt);
     }
-    case 'answer-open':
+    case 'open-response':
     case 'open-stream':
     case 'report':
     case 'propose':
-    case 'answer-promise':
+    case 'election-report':
     case 'resign':
-    case 'hand-over-ready':
+    case 'transfer-ready':
       world.messages.push({ from: node, incarnation: broker.core.brokerEpoch, effect });
       return;
     case 'watermark':

@@ -4,7 +4,13 @@ import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../../proto/records/batch-header.ts';
-import { leader, metadata, nodes, replica, take } from '../../broker/replication/core/builders.ts';
+import {
+  applyInput,
+  leader,
+  metadata,
+  nodes,
+  replica,
+} from '../../broker/replication/core/builders.ts';
 import type { ReplicaChange, SeenReplica } from '../cluster/replica-watch.ts';
 import { World } from '../world.ts';
 import { Acknowledgements } from './acknowledgements.ts';
@@ -230,7 +236,7 @@ describe('S8: the watermark', () => {
 
   it('goes back where a follower begins anew only if that had no records', () => {
     const state = replica();
-    take(state, { kind: 'metadata', metadata: metadata({ leader: nodeId(2) }) });
+    applyInput(state, { kind: 'metadata', metadata: metadata({ leader: nodeId(2) }) });
     const anew = seen(1, { role: state.role, watermark: 3, logStart: 3, end: 3 });
     const from = (logStart: number) => () =>
       nobody.changed(change(anew, { before: { ...before, logStart, end: 5 } }));

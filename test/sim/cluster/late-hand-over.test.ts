@@ -38,7 +38,7 @@ it('opens no round: what the leader has acknowledged alone in between stays', as
   await ask();
   // It hears only now that the first move was taken back.
   const { role } = replicaAt(leader)?.state ?? {};
-  await time.runUntil(() => role?.kind === 'leader' && !role.hasHandedOver, 1_500);
+  await time.runUntil(() => role?.kind === 'leader' && !role.hasReportedReady, 1_500);
   const { offset } = await write();
   await time.advance(6_000);
 

@@ -11,8 +11,8 @@ import { after, clusterOf, state, theTopic } from '../../../proto/metadata/metad
 import { failWith, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { metadata, nodes } from '../../replication/core/builders.ts';
-import { loneReplica } from '../../replication/lone-replica.ts';
-import { scriptedLeader } from '../../replication/scripted-leader.ts';
+import { startReplica } from '../../replication/support/replica-fixture.ts';
+import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
 import { joinRequest } from './group-builders.ts';
 import { commitRequest, FakeConnection, key } from './shard-fixture.ts';
 
@@ -88,7 +88,7 @@ describe('group coordinator', () => {
 
   /** A broker that leads the only `__groups` partition, with offset 7 committed for group `g`. */
   async function activeCoordinator(offsetsRetentionMs = -1, logger = silentLogger) {
-    const { world, driver } = await loneReplica(
+    const { world, driver } = await startReplica(
       1,
       scriptedLeader(() => {}),
       { tailCacheBytes: 0 },

@@ -8,7 +8,7 @@ import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { callsOf } from '../../../support/calls-of.ts';
-import { leaderOfOne } from '../../replication/one-leader.ts';
+import { startLeader } from '../../replication/support/leader-fixture.ts';
 
 const partitions = Array.from({ length: 2_000 }, (_, at) =>
   state([1, 2], { partition: partitionNumber(at) }),
@@ -41,7 +41,7 @@ describe('group lag', () => {
     [1, expect.any(Number)],
     [-1, undefined],
   ])('reports a time lag only for a valid record timestamp (%i)', async (timestamp, lagMs) => {
-    const { world, driver, produce, commit } = await leaderOfOne();
+    const { world, driver, produce, commit } = await startLeader();
     await produce(1, 10, 0, timestamp);
     await commit();
     await world.run(driver.deleteRecords(offset(1)));

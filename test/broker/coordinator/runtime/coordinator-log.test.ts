@@ -10,10 +10,10 @@ import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
-import { leadingNode2 } from '../../partitions/table-of-node2.ts';
 import { metadata } from '../../replication/core/builders.ts';
-import { loneReplica } from '../../replication/lone-replica.ts';
-import { scriptedLeader } from '../../replication/scripted-leader.ts';
+import { startManagedLeader } from '../../replication/support/manager-fixture.ts';
+import { startReplica } from '../../replication/support/replica-fixture.ts';
+import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
 import { batch } from '../../storage/batches.ts';
 import { imageWithTopics, joinRequest } from '../group/group-builders.ts';
 import { commitRequest, FakeConnection, key } from '../group/shard-fixture.ts';
@@ -23,7 +23,7 @@ const image = imageWithTopics({ a: 4 });
 /** Node 1's replica. The other ISR members never report progress. */
 async function replica(limits: Partial<LogLimits> = {}) {
   const endpoint = scriptedLeader(() => {});
-  const { world, driver } = await loneReplica(1, endpoint, limits);
+  const { world, driver } = await startReplica(1, endpoint, limits);
   const { clock } = world;
   const failures: ErrorCode[] = [];
   const lead = (leader: number, epoch: number, isr: readonly number[]): void => {
@@ -57,9 +57,9 @@ describe('a shard on PartitionCoordinatorLog', () => {
       await world.settle();
     }
     lead(2, 2, [1, 2]);
-    const answer = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(1) } as const;
+    const response = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(1) } as const;
     const { streams: stream } = driver.state;
-    driver.step({ kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(2), answer });
+    driver.step({ kind: 'open-responded', stream, leaderEpoch: leaderEpoch(2), response });
     const shard = await coordinate(3, [1]);
     expect(await world.run(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
   });
@@ -170,13 +170,13 @@ describe('coordinator lease', () => {
 
   describe.each([
     ['a process stall', 'stall'],
-    ['a leadership transfer', 'handOver'],
+    ['a leadership transfer', 'transfer'],
   ] as const)('after %s', (_how, disruption) => {
     it.each<[string, Send]>([
       ['a heartbeat', (shard, onResponse) => shard.heartbeat('g', 'm1', onResponse)],
       ['a read', (shard, onResponse) => void shard.read('g', () => 0).then(onResponse, () => {})],
     ])('does not rely on the lease to respond to %s', async (_, send) => {
-      const { world, table, driver, leaderEpoch, ...disruptions } = await leadingNode2();
+      const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
       const shard = new GroupShard({
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,
@@ -194,7 +194,7 @@ describe('coordinator lease', () => {
       send(shard, () => responses++);
       await world.settle();
       expect(responses).toBe(1);
-      table.stop();
+      manager.stop();
     });
   });
 });

@@ -1,18 +1,25 @@
-/** Small builders for claims about one partition core: node 1 is the replica under test. */
+/** Builders for tests of the replication core. Node 1 is always the replica under test. */
 
-import type { Effect } from '../../../../broker/replication/core/effects.ts';
-import type { PartitionEvent } from '../../../../broker/replication/core/events.ts';
-import type { Input, Produce, ProposalAnswer } from '../../../../broker/replication/core/inputs.ts';
+import type {
+  Effect,
+  OpenResponse,
+  PartitionEvent,
+} from '../../../../broker/replication/core/effects.ts';
+import type {
+  Input,
+  Produce,
+  ProposalOutcome,
+} from '../../../../broker/replication/core/inputs.ts';
 import type {
   PartitionMetadata,
   PartitionSettings,
 } from '../../../../broker/replication/core/metadata.ts';
+import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import {
   createPartition,
   type PartitionStart,
   step,
-} from '../../../../broker/replication/core/partition.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+} from '../../../../broker/replication/core/state-machine.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -25,7 +32,7 @@ export const nodes = (...ids: number[]) => ids.map(nodeId);
 
 /** Three replicas in sync, node 1 leads epoch 1; anything can be overridden. */
 export function metadata(
-  over: Partial<PartitionMetadata> = {},
+  overrides: Partial<PartitionMetadata> = {},
   settings: Partial<PartitionSettings> = {},
 ): PartitionMetadata {
   return {
@@ -47,15 +54,15 @@ export function metadata(
       semiSyncReplicas: 2,
       semiSyncTimeoutMs: 1_000,
       semiSyncOnTimeout: 'fail',
-      lagTimeMaxMs: 5_000,
+      maxLagTimeMs: 5_000,
       ...settings,
     },
-    ...over,
+    ...overrides,
   };
 }
 
 /** A replica with `records` stored records of epoch 1, and no metadata yet. */
-export function replica(records = 0, over: Partial<PartitionStart> = {}): PartitionState {
+export function replica(records = 0, overrides: Partial<PartitionStart> = {}): PartitionState {
   const history = records === 0 ? [] : [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
   return createPartition({
     self: nodeId(1),
@@ -68,11 +75,12 @@ export function replica(records = 0, over: Partial<PartitionStart> = {}): Partit
     isSuspect: false,
     forfeitedEpoch: undefined,
     isLeaseHeld: true,
-    ...over,
+    ...overrides,
   });
 }
 
-export function take(state: PartitionState, input: Input): Effect[] {
+/** Applies one input and returns its effects. */
+export function applyInput(state: PartitionState, input: Input): Effect[] {
   const effects: Effect[] = [];
   step(state, input, effects);
   return effects;
@@ -80,14 +88,14 @@ export function take(state: PartitionState, input: Input): Effect[] {
 
 /** Node 1 leads, has verified its epoch, and `followers` have started streams. */
 export function leader(
-  over: Partial<PartitionMetadata> = {},
+  overrides: Partial<PartitionMetadata> = {},
   settings: Partial<PartitionSettings> = {},
   followers = [2, 3],
 ): PartitionState {
   const state = replica();
-  const facts = metadata(over, settings);
-  take(state, { kind: 'metadata', metadata: facts });
-  take(state, { kind: 'verified-epoch-persisted', epoch: facts.leaderEpoch });
+  const fields = metadata(overrides, settings);
+  applyInput(state, { kind: 'metadata', metadata: fields });
+  applyInput(state, { kind: 'verified-epoch-persisted', epoch: fields.leaderEpoch });
   for (const follower of followers) open(state, follower);
   return state;
 }
@@ -96,11 +104,11 @@ export function open(
   state: PartitionState,
   follower: number,
   stream = 1,
-  heard = state.metadata?.partitionEpoch,
+  appliedEpoch = state.metadata?.partitionEpoch,
 ): Effect[] {
-  return take(state, {
+  return applyInput(state, {
     kind: 'follower-opened',
-    partitionEpoch: heard,
+    partitionEpoch: appliedEpoch,
     follower: nodeId(follower),
     brokerEpoch: brokerEpoch(follower),
     stream,
@@ -116,7 +124,7 @@ export function report(
   stored: number,
   stream = 1,
 ): Effect[] {
-  return take(state, {
+  return applyInput(state, {
     kind: 'follower-reported',
     follower: nodeId(follower),
     brokerEpoch: brokerEpoch(follower),
@@ -127,35 +135,39 @@ export function report(
   });
 }
 
-/** The stream of a follower ends. */
+/** Closes the follower's first stream. */
 export function close(state: PartitionState, follower: number, nowMs = 0): Effect[] {
   const stream = { follower: nodeId(follower), brokerEpoch: brokerEpoch(follower), stream: 1 };
-  return take(state, { kind: 'follower-closed', ...stream, nowMs });
+  return applyInput(state, { kind: 'follower-closed', ...stream, nowMs });
 }
 
-/** The controller's answer to the latest proposal. */
-export function answerProposal(state: PartitionState, answer: ProposalAnswer): Effect[] {
+/** Delivers the controller's response to the latest proposal. */
+export function respondToProposal(state: PartitionState, response: ProposalOutcome): Effect[] {
   const proposal = state.role.kind === 'leader' ? state.role.proposals : 0;
   const epoch = state.metadata?.leaderEpoch ?? leaderEpoch(0);
-  return take(state, { kind: 'proposal-answered', leaderEpoch: epoch, proposal, answer });
+  return applyInput(state, { kind: 'proposal-resolved', leaderEpoch: epoch, proposal, response });
 }
 
-/** Metadata of the partition epoch `change`. */
+/** A metadata input whose partition epoch is `change`. */
 export function committed(
   change: number,
-  over: Partial<PartitionMetadata> = {},
+  overrides: Partial<PartitionMetadata> = {},
   settings: Partial<PartitionSettings> = {},
 ): Input {
-  const facts = metadata({ partitionEpoch: partitionEpoch(change), ...over }, settings);
-  return { kind: 'metadata', metadata: facts };
+  const fields = metadata({ partitionEpoch: partitionEpoch(change), ...overrides }, settings);
+  return { kind: 'metadata', metadata: fields };
 }
 
 export function stored(state: PartitionState, end: number): Effect[] {
-  return take(state, { kind: 'stored', end: offset(end), cuts: state.log.cuts });
+  return applyInput(state, {
+    kind: 'stored',
+    end: offset(end),
+    truncations: state.log.truncations,
+  });
 }
 
-export function produce(state: PartitionState, over: Partial<Produce> = {}): Effect[] {
-  return take(state, {
+export function produce(state: PartitionState, overrides: Partial<Produce> = {}): Effect[] {
+  return applyInput(state, {
     kind: 'produce',
     token: 1,
     count: 1,
@@ -165,12 +177,12 @@ export function produce(state: PartitionState, over: Partial<Produce> = {}): Eff
     verdict: { kind: 'fresh' },
     expectedOffset: undefined,
     isDiskFull: false,
-    ...over,
+    ...overrides,
   });
 }
 
 export function tick(state: PartitionState, nowMs: number, ableToServeMs = nowMs): Effect[] {
-  return take(state, { kind: 'tick', nowMs, ableToServeMs });
+  return applyInput(state, { kind: 'tick', nowMs, ableToServeMs });
 }
 
 /** The replies among some effects, as `token code outcome` or `token acked`. */
@@ -184,14 +196,64 @@ export function replies(effects: readonly Effect[]): string[] {
 }
 
 export function events(effects: readonly Effect[]): PartitionEvent[] {
-  return only(effects, 'event').map(({ event }) => event);
+  return effectsOfKind(effects, 'event').map(({ event }) => event);
 }
 
-export function only<Kind extends Effect['kind']>(
+export function effectsOfKind<Kind extends Effect['kind']>(
   effects: readonly Effect[],
   kind: Kind,
 ): Extract<Effect, { kind: Kind }>[] {
   return effects.filter(
     (effect): effect is Extract<Effect, { kind: Kind }> => effect.kind === kind,
   );
+}
+
+/** Node 1 follows node 2 in epoch 3 and has `records` records of epoch 1. */
+export function follower(records: number, watermark = 0, uncleanEpoch?: number): PartitionState {
+  const state = replica(records, { watermark: offset(watermark) });
+  const unclean = uncleanEpoch === undefined ? undefined : leaderEpoch(uncleanEpoch);
+  const fields = metadata({
+    leader: nodeId(2),
+    leaderEpoch: leaderEpoch(3),
+    uncleanEpoch: unclean,
+  });
+  applyInput(state, { kind: 'metadata', metadata: fields });
+  return state;
+}
+
+export function respondToOpen(state: PartitionState, response: OpenResponse) {
+  const stream = state.streams;
+  return applyInput(state, {
+    kind: 'open-responded',
+    stream,
+    leaderEpoch: leaderEpoch(3),
+    response,
+  });
+}
+
+export function started(state: PartitionState, epochStart: number, watermark = 0) {
+  const ends = { epochStart: offset(epochStart), watermark: offset(watermark) };
+  return respondToOpen(state, { kind: 'start', from: state.log.end, ...ends });
+}
+
+export function diverged(state: PartitionState, epoch: number | undefined, end: number) {
+  const at = epoch === undefined ? undefined : leaderEpoch(epoch);
+  return respondToOpen(state, { kind: 'diverged', epoch: at, endOffset: offset(end) });
+}
+
+export function replicated(
+  state: PartitionState,
+  baseOffset: number,
+  endOffset: number,
+  watermark = 0,
+) {
+  return applyInput(state, {
+    kind: 'replicated',
+    stream: state.streams,
+    leaderEpoch: leaderEpoch(3),
+    baseOffset: offset(baseOffset),
+    endOffset: offset(endOffset),
+    epochs: [{ epoch: leaderEpoch(3), startOffset: offset(baseOffset) }],
+    watermark: offset(watermark),
+  });
 }

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   compareTail,
   type EpochView,
@@ -9,11 +9,7 @@ import {
 import type { EpochStart } from '../../../../broker/storage/core/epoch-history.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
-/**
- * Goal: whatever two logs hold, asking and cutting ends with the follower's log being a prefix of the
- * leader's, and nothing that both had in common is cut. Logs are lists of epochs, one per record; logs
- * of a cluster have the same records where they have the same epoch at the same offset.
- */
+/** Builds a log from a list of epochs, one per record. */
 const log = (epochs: readonly number[]): EpochView => {
   const history: EpochStart[] = [];
   for (const [index, epoch] of epochs.entries()) {
@@ -23,18 +19,18 @@ const log = (epochs: readonly number[]): EpochView => {
   return { history, end: offset(epochs.length) };
 };
 
-/** Asks and cuts until the logs agree; returns how many records are left and how often it asked. */
+/** Compares and truncates until the logs agree. Returns the remaining log and the round trips. */
 function reconcile(follower: readonly number[], leader: readonly number[]) {
   let left = [...follower];
   for (let rounds = 1; rounds < 20; rounds++) {
     const view = log(left);
-    const answer = compareTail(log(leader), lastEpoch(view), view.end);
-    if (answer.kind === 'agree') return { left, rounds };
-    const to = truncationPoint(view, answer.at);
+    const response = compareTail(log(leader), lastEpoch(view), view.end);
+    if (response.kind === 'agree') return { left, rounds };
+    const to = truncationPoint(view, response.at);
     expect(to).toBeLessThan(left.length);
     left = left.slice(0, to);
   }
-  throw new Error('they never agree');
+  throw new Error('the logs did not converge');
 }
 
 const rising = (a: number, b: number) => a - b;
@@ -50,17 +46,17 @@ const twoLogs = fc
     const shared = common.sort(rising);
     const least = shared.at(-1) ?? 0;
     // Even epochs were written by one branch, odd ones by the other.
-    const own = (epochs: number[]) => epochs.map((epoch) => least + 2 * epoch).sort(rising);
+    const local = (epochs: number[]) => epochs.map((epoch) => least + 2 * epoch).sort(rising);
     const other = (epochs: number[]) => epochs.map((epoch) => least + 2 * epoch + 1).sort(rising);
     return {
       common: shared,
-      leader: [...shared, ...own(leader)],
+      leader: [...shared, ...local(leader)],
       follower: [...shared, ...other(follower)],
     };
   });
 
 describe('divergence', () => {
-  test('a follower without records agrees wherever its log begins, up to the end of the leader', () => {
+  it('an empty follower agrees at any offset up to the log end of the leader', () => {
     const leader = log([1, 1, 1]);
     for (const at of [0, 2, 3]) {
       expect(compareTail(leader, undefined, offset(at))).toEqual({ kind: 'agree' });
@@ -69,8 +65,8 @@ describe('divergence', () => {
     expect(compareTail(leader, undefined, offset(4))).toEqual(beyond);
   });
 
-  test('no cut is made by the end of an epoch that the follower does not have: it may lie inside a batch', () => {
-    // The leader has epoch 3 up to 16; the follower had epoch 1 up to 20 in batches of its own, and led epoch 4.
+  it('a follower does not truncate to the end of an epoch it lacks, which may be inside a batch', () => {
+    // The leader has epoch 3 up to offset 16. The follower has epoch 1 up to 20, then led epoch 4.
     const leader = log([
       ...Array.from({ length: 5 }, () => 1),
       ...Array.from({ length: 11 }, () => 3),
@@ -80,7 +76,7 @@ describe('divergence', () => {
     expect(truncationPoint(follower, { epoch: leaderEpoch(1), endOffset: offset(5) })).toBe(5);
   });
 
-  test('asking and cutting ends at exactly the common prefix', () => {
+  it('repeated truncation ends at exactly the common prefix', () => {
     fc.assert(
       fc.property(twoLogs, ({ common, leader, follower }) => {
         expect(reconcile(follower, leader).left).toEqual(common);
@@ -88,17 +84,17 @@ describe('divergence', () => {
     );
   });
 
-  test('a follower that is only behind cuts nothing', () => {
+  it('a follower that is merely behind truncates nothing', () => {
     expect(reconcile([1, 1, 2], [1, 1, 2, 2, 3])).toEqual({ left: [1, 1, 2], rounds: 1 });
   });
 
-  test('fast leader changes take several rounds (KIP-279)', () => {
+  it('fast leader changes take several rounds (KIP-279)', () => {
     const { left, rounds } = reconcile([1, 2, 2, 4, 4], [1, 3, 3, 5, 5]);
     expect(left).toEqual([1]);
     expect(rounds).toBeGreaterThan(1);
   });
 
-  test('a longer tail of the same epoch is cut to the end of that epoch', () => {
+  it('a longer tail of the same epoch is truncated to the end of that epoch', () => {
     expect(reconcile([1, 1, 1], [1, 2]).left).toEqual([1]);
   });
 });

@@ -1,142 +1,170 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import type { PartitionStart } from '../../../../broker/replication/core/state-machine.ts';
+import { recoveryEpochJump } from '../../../../proto/metadata/quorum-recovery.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { metadata, only, replica, stored, take } from './builders.ts';
-import { diverged, follower, replicated, started } from './follower-builders.ts';
+import {
+  applyInput,
+  committed,
+  diverged,
+  effectsOfKind,
+  follower,
+  metadata,
+  nodes,
+  replica,
+  replicated,
+  respondToOpen,
+  started,
+  stored,
+} from './builders.ts';
 
-describe('opening', () => {
-  test('a diverged follower cuts, and asks again once the cut is durable', () => {
+describe('follower opening a stream', () => {
+  it('truncates on divergence and reopens once the truncation is durable', () => {
     const state = follower(5);
-    expect(only(diverged(state, 1, 3), 'truncate')).toMatchObject([{ to: 3, isKeptAside: false }]);
+    expect(effectsOfKind(diverged(state, 1, 3), 'truncate')).toMatchObject([
+      { to: 3, keepCopy: false },
+    ]);
     expect(state.log).toMatchObject({ end: 3, stored: 3 });
-    const again = only(take(state, { kind: 'truncated', cuts: state.log.cuts }), 'open-stream');
+    const again = effectsOfKind(
+      applyInput(state, { kind: 'truncated', truncations: state.log.truncations }),
+      'open-stream',
+    );
     expect(again).toMatchObject([{ logEnd: 3, lastEpoch: 1, stream: 2 }]);
   });
 
-  test('a cut is told of only where it takes something away', () => {
+  it('emits a truncation event only if records are removed', () => {
     const state = follower(5);
     const longer = diverged(state, 1, 9);
-    expect(only(longer, 'truncate')).toMatchObject([{ to: 5 }]);
-    expect(only(longer, 'event')).toEqual([]);
-    take(state, { kind: 'truncated', cuts: state.log.cuts });
-    const told = only(diverged(state, 1, 3), 'event');
-    expect(told).toMatchObject([{ event: { event: 'truncated', logEnd: 5, truncateTo: 3 } }]);
+    expect(effectsOfKind(longer, 'truncate')).toMatchObject([{ to: 5 }]);
+    expect(effectsOfKind(longer, 'event')).toEqual([]);
+    applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
+    const emitted = effectsOfKind(diverged(state, 1, 3), 'event');
+    expect(emitted).toMatchObject([{ event: { event: 'truncated', logEnd: 5, truncateTo: 3 } }]);
   });
 
-  test('it halts rather than cut below its own watermark', () => {
+  it('halts rather than truncate below its high watermark', () => {
     const state = follower(5, 4);
     const effects = diverged(state, 1, 3);
-    expect(only(effects, 'halt')).toHaveLength(1);
-    expect(only(effects, 'truncate')).toEqual([]);
+    expect(effectsOfKind(effects, 'halt')).toHaveLength(1);
+    expect(effectsOfKind(effects, 'truncate')).toEqual([]);
     expect(state.role).toMatchObject({ kind: 'stopped', why: 'halted' });
   });
 
-  test('a log that begins behind all that an unclean leader has begins anew there', () => {
-    const over = { logStart: offset(3), watermark: offset(4) };
-    const state = replica(5, over);
+  it('restarts a log that starts beyond the end of an uncleanly elected leader', () => {
+    const overrides = { logStart: offset(3), watermark: offset(4) };
+    const state = replica(5, overrides);
     state.log.history.splice(0, 1, { epoch: leaderEpoch(1), startOffset: offset(3) });
-    const facts = { leader: nodeId(2), leaderEpoch: leaderEpoch(3), uncleanEpoch: leaderEpoch(2) };
-    take(state, { kind: 'metadata', metadata: metadata(facts) });
-    expect(only(diverged(state, 1, 2), 'truncate')).toMatchObject([{ to: 3, isKeptAside: true }]);
-    take(state, { kind: 'truncated', cuts: state.log.cuts });
-    expect(only(diverged(state, undefined, 2), 'reset')).toMatchObject([{ to: 2 }]);
-    take(state, { kind: 'truncated', cuts: state.log.cuts });
+    const fields = { leader: nodeId(2), leaderEpoch: leaderEpoch(3), uncleanEpoch: leaderEpoch(2) };
+    applyInput(state, { kind: 'metadata', metadata: metadata(fields) });
+    expect(effectsOfKind(diverged(state, 1, 2), 'truncate')).toMatchObject([
+      { to: 3, keepCopy: true },
+    ]);
+    applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
+    expect(effectsOfKind(diverged(state, undefined, 2), 'reset')).toMatchObject([{ to: 2 }]);
+    applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
     expect(state.log).toMatchObject({ start: 2, end: 2 });
     expect(state.role).toMatchObject({ phase: 'opening' });
   });
 
-  test('it begins anew where the leader has deleted what both may have had', () => {
+  it('restarts its log when the leader has deleted every common epoch', () => {
     const state = follower(5, 2);
-    expect(only(diverged(state, undefined, 3), 'reset')).toMatchObject([{ to: 3 }]);
+    expect(effectsOfKind(diverged(state, undefined, 3), 'reset')).toMatchObject([{ to: 3 }]);
     expect(state.log).toMatchObject({ start: 3, end: 3 });
     const halted = follower(5, 4);
-    expect(only(diverged(halted, undefined, 3), 'halt')).toHaveLength(1);
+    expect(effectsOfKind(diverged(halted, undefined, 3), 'halt')).toHaveLength(1);
   });
 
-  test('a log that retention has passed warns only if it is from before an unclean election', () => {
-    const told = (state: ReturnType<typeof follower>) =>
-      only(diverged(state, undefined, 9), 'event');
-    expect(told(follower(5, 4, 2))).toMatchObject([{ event: { event: 'dropped-after-loss' } }]);
-    expect(told(follower(5, 4))).toEqual([]);
+  it('warns about a discarded log only if it predates an unclean election', () => {
+    const emitted = (state: ReturnType<typeof follower>) =>
+      effectsOfKind(diverged(state, undefined, 9), 'event');
+    expect(emitted(follower(5, 4, 2))).toMatchObject([{ event: { event: 'log-discarded' } }]);
+    expect(emitted(follower(5, 4))).toEqual([]);
     const copy = follower(0, 0, 2);
     started(copy, 0);
     replicated(copy, 0, 1);
-    take(copy, { kind: 'stream-closed', stream: copy.streams });
-    take(copy, { kind: 'leader-reachable', node: nodeId(2) });
-    expect(told(copy)).toEqual([]);
+    applyInput(copy, { kind: 'stream-closed', stream: copy.streams });
+    applyInput(copy, { kind: 'leader-reachable', node: nodeId(2) });
+    expect(emitted(copy)).toEqual([]);
     expect(copy.log.start).toBe(9);
   });
 
-  test('after a committed unclean election it cuts there, and keeps the bytes aside', () => {
+  it('truncates below the high watermark after an unclean election, keeping a copy', () => {
     const state = follower(5, 4, 2);
-    expect(only(diverged(state, 1, 3), 'truncate')).toMatchObject([{ to: 3, isKeptAside: true }]);
+    expect(effectsOfKind(diverged(state, 1, 3), 'truncate')).toMatchObject([
+      { to: 3, keepCopy: true },
+    ]);
     expect(state.watermark).toBe(3);
   });
 
-  test('a cut below the watermark is told as a loss, one at the watermark is not', () => {
-    expect(only(diverged(follower(5, 4, 2), 1, 3), 'event')).toMatchObject([
-      { event: { event: 'committed-records-cut', truncateTo: 3, watermark: 4 } },
+  it('reports data loss for a truncation below the high watermark, but not for one at it', () => {
+    expect(effectsOfKind(diverged(follower(5, 4, 2), 1, 3), 'event')).toMatchObject([
+      { event: { event: 'committed-records-truncated', truncateTo: 3, watermark: 4 } },
     ]);
-    expect(only(diverged(follower(5, 3, 2), 1, 3), 'event')).toMatchObject([
+    expect(effectsOfKind(diverged(follower(5, 3, 2), 1, 3), 'event')).toMatchObject([
       { event: { event: 'truncated' } },
     ]);
   });
 
-  test('it starts anew where the leader has nothing that it could agree on', () => {
+  it('restarts its log on a reset response', () => {
     const state = follower(2);
-    const answer = { kind: 'reset', logStart: offset(9) } as const;
+    const response = { kind: 'reset', logStart: offset(9) } as const;
     const stream = state.streams;
-    const input = { kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(3), answer } as const;
-    expect(only(take(state, input), 'reset')).toMatchObject([{ to: 9 }]);
+    const input = {
+      kind: 'open-responded',
+      stream,
+      leaderEpoch: leaderEpoch(3),
+      response,
+    } as const;
+    expect(effectsOfKind(applyInput(state, input), 'reset')).toMatchObject([{ to: 9 }]);
     expect(state.log).toMatchObject({ start: 9, end: 9, history: [] });
   });
 
-  test('a log that starts anew counts as stored once that is durable', () => {
+  it('counts a reset log as stored only once the reset is durable', () => {
     const state = follower(2);
-    const answer = { kind: 'reset', logStart: offset(9) } as const;
+    const response = { kind: 'reset', logStart: offset(9) } as const;
     const stream = state.streams;
-    take(state, { kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(3), answer });
+    applyInput(state, { kind: 'open-responded', stream, leaderEpoch: leaderEpoch(3), response });
     expect(state.log.stored).toBe(2);
-    take(state, { kind: 'truncated', cuts: state.log.cuts });
+    applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
     expect(state.log.stored).toBe(9);
   });
 
-  test('answers of an earlier stream are ignored', () => {
+  it('ignores a response to an earlier stream', () => {
     const state = follower(5);
-    take(state, { kind: 'stream-closed', stream: 1 });
-    take(state, { kind: 'leader-reachable', node: nodeId(2) });
-    const answer = { kind: 'diverged', epoch: undefined, endOffset: offset(0) } as const;
-    take(state, { kind: 'stream-answered', stream: 1, leaderEpoch: leaderEpoch(3), answer });
+    applyInput(state, { kind: 'stream-closed', stream: 1 });
+    applyInput(state, { kind: 'leader-reachable', node: nodeId(2) });
+    const response = { kind: 'diverged', epoch: undefined, endOffset: offset(0) } as const;
+    applyInput(state, { kind: 'open-responded', stream: 1, leaderEpoch: leaderEpoch(3), response });
     expect(state.log.end).toBe(5);
   });
 });
 
-describe('copying', () => {
-  test('nothing stored is reported before the verified epoch is durable', () => {
+describe('follower replicating', () => {
+  it('reports no stored end until the verified epoch is durable', () => {
     const state = follower(0);
-    expect(only(started(state, 1), 'report')).toMatchObject([{ storedEnd: undefined }]);
+    expect(effectsOfKind(started(state, 1), 'report')).toMatchObject([{ storedEnd: undefined }]);
     replicated(state, 0, 1);
     const flushed = stored(state, 1);
-    expect(only(flushed, 'persist-verified-epoch')).toMatchObject([{ epoch: 3 }]);
-    expect(only(flushed, 'report')).toMatchObject([{ logEnd: 1, storedEnd: undefined }]);
-    const durable = take(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(3) });
-    expect(only(durable, 'report')).toMatchObject([{ storedEnd: 1 }]);
+    expect(effectsOfKind(flushed, 'persist-verified-epoch')).toMatchObject([{ epoch: 3 }]);
+    expect(effectsOfKind(flushed, 'report')).toMatchObject([{ logEnd: 1, storedEnd: undefined }]);
+    const durable = applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(3) });
+    expect(effectsOfKind(durable, 'report')).toMatchObject([{ storedEnd: 1 }]);
   });
 
-  test('a gap closes the stream; the watermark never passes the log', () => {
+  it('caps the high watermark at the log end, and closes the stream on an offset gap', () => {
     const state = follower(0);
     started(state, 0);
     replicated(state, 0, 1, 9);
     expect(state.watermark).toBe(1);
-    expect(only(replicated(state, 5, 6), 'close-stream')).toHaveLength(1);
+    expect(effectsOfKind(replicated(state, 5, 6), 'close-stream')).toHaveLength(1);
     expect(state.log.end).toBe(1);
   });
 
-  test('an epoch below that of the last record closes the stream: the log could not take it', () => {
+  it('closes the stream on a batch whose epoch is below that of the last record', () => {
     const state = follower(1);
     started(state, 1);
     const stream = state.streams;
-    const effects = take(state, {
+    const effects = applyInput(state, {
       ...{ kind: 'replicated', stream, leaderEpoch: leaderEpoch(3), watermark: offset(0) },
       ...{ baseOffset: offset(1), endOffset: offset(2) },
       epochs: [{ epoch: leaderEpoch(0), startOffset: offset(1) }],
@@ -145,28 +173,198 @@ describe('copying', () => {
     expect(state.log.end).toBe(1);
   });
 
-  test('a flush that began before a cut says nothing', () => {
+  it('ignores a flush that began before a truncation', () => {
     const state = follower(5);
     diverged(state, 1, 3);
-    take(state, { kind: 'stored', end: offset(3), cuts: 0 });
+    applyInput(state, { kind: 'stored', end: offset(3), truncations: 0 });
     state.log.stored = offset(1);
-    take(state, { kind: 'stored', end: offset(3), cuts: 0 });
+    applyInput(state, { kind: 'stored', end: offset(3), truncations: 0 });
     expect(state.log.stored).toBe(1);
   });
 
-  test('after the promise nothing is taken or reported, and the round is answered again', () => {
+  it('stops replicating once an election opens, and repeats its report on request', () => {
     const state = follower(0);
     started(state, 0);
-    const facts = {
+    const fields = {
       leader: undefined,
       leaderEpoch: leaderEpoch(4),
       partitionEpoch: partitionEpoch(9),
     };
-    const promised = take(state, { kind: 'metadata', metadata: metadata(facts) });
-    expect(only(promised, 'answer-promise')).toMatchObject([{ leaderEpoch: 4, storedEnd: 0 }]);
+    const electing = applyInput(state, { kind: 'metadata', metadata: metadata(fields) });
+    expect(effectsOfKind(electing, 'election-report')).toMatchObject([
+      { leaderEpoch: 4, storedEnd: 0 },
+    ]);
     expect(replicated(state, 0, 1)).toEqual([]);
     expect(stored(state, 1)).toEqual([]);
-    const again = take(state, { kind: 'promise-asked', leaderEpoch: leaderEpoch(4) });
-    expect(only(again, 'answer-promise')).toHaveLength(1);
+    const again = applyInput(state, {
+      kind: 'repeat-election-report',
+      leaderEpoch: leaderEpoch(4),
+    });
+    expect(effectsOfKind(again, 'election-report')).toHaveLength(1);
+  });
+});
+
+describe('follower truncation and recovery', () => {
+  const ledBy = (node: number | undefined, epoch: number) => ({
+    leader: node === undefined ? undefined : nodeId(node),
+    leaderEpoch: leaderEpoch(epoch),
+  });
+
+  /**
+   * A follower in epoch 3 with five records, four of them committed. Epoch 2 was elected uncleanly.
+   */
+  function afterUnclean(start: Partial<PartitionStart>, isCompacted = false) {
+    const state = replica(5, { watermark: offset(4), ...start });
+    applyInput(
+      state,
+      committed(1, { ...ledBy(2, 3), uncleanEpoch: leaderEpoch(2) }, { isCompacted }),
+    );
+    return state;
+  }
+
+  it('halts if the committed records are newer than the unclean election', () => {
+    const state = afterUnclean({ verifiedEpoch: leaderEpoch(2) });
+    expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toHaveLength(1);
+  });
+
+  it('halts rather than lower the start of a compacted log verified after the unclean election', () => {
+    const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStart: offset(4) }, true);
+    expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toMatchObject([{ truncateTo: 3 }]);
+  });
+
+  it('empties a compacted log that diverges below its high watermark, but not one that diverges at it', () => {
+    expect(effectsOfKind(diverged(afterUnclean({}, true), 1, 3), 'truncate')).toMatchObject([
+      { to: 0 },
+    ]);
+    expect(effectsOfKind(diverged(afterUnclean({}, true), 1, 4), 'truncate')).toMatchObject([
+      { to: 4 },
+    ]);
+  });
+
+  it('empties a matching compacted log only if all of it predates an unclean election', () => {
+    expect(effectsOfKind(started(afterUnclean({}, true), 5), 'truncate')).toMatchObject([
+      { to: 0 },
+    ]);
+    const history = [{ epoch: leaderEpoch(2), startOffset: offset(0) }];
+    expect(effectsOfKind(started(afterUnclean({ history }, true), 5), 'truncate')).toEqual([]);
+  });
+
+  it('resets the verified epoch of an emptied log only if it predates an unclean election', () => {
+    const epochAfterReset = (verified: number): number => {
+      const state = afterUnclean({ verifiedEpoch: leaderEpoch(verified) });
+      expect(effectsOfKind(diverged(state, undefined, 5), 'reset')).toHaveLength(1);
+      return state.verifiedEpoch;
+    };
+    expect([epochAfterReset(1), epochAfterReset(2)]).toEqual([0, 2]);
+  });
+
+  it('resets the log when the leader has deleted exactly up to its high watermark', () => {
+    expect(effectsOfKind(diverged(follower(5, 4), undefined, 4), 'reset')).toMatchObject([
+      { to: 4 },
+    ]);
+  });
+
+  it('obeys a reset only if the log is empty or ends below the new start', () => {
+    const resets = (records: number, start: number) =>
+      effectsOfKind(
+        respondToOpen(follower(records), { kind: 'reset', logStart: offset(start) }),
+        'reset',
+      ).length;
+    expect([resets(5, 6), resets(5, 5), resets(5, 3)]).toEqual([1, 0, 0]);
+    const empty = replica(0, { logStart: offset(5), logEnd: offset(5) });
+    applyInput(empty, committed(1, ledBy(2, 3)));
+    const effects = respondToOpen(empty, { kind: 'reset', logStart: offset(3) });
+    expect(effectsOfKind(effects, 'reset')).toMatchObject([{ to: 3 }]);
+    expect(empty.log.stored).toBe(3);
+  });
+
+  it('does not claim unflushed records in an election report after a truncation', () => {
+    const state = replica(5, { storedEnd: offset(2) });
+    applyInput(state, committed(1, ledBy(2, 3)));
+    diverged(state, 1, 4);
+    applyInput(state, { kind: 'truncated', truncations: 1 });
+    expect(
+      effectsOfKind(applyInput(state, committed(2, ledBy(undefined, 4))), 'election-report'),
+    ).toMatchObject([{ storedEnd: 2 }]);
+  });
+
+  it('opens a stream to a new leader only once the truncation is durable', () => {
+    const state = follower(5);
+    diverged(state, 1, 3);
+    const effects = applyInput(state, committed(2, ledBy(3, 4)));
+    expect(effectsOfKind(effects, 'close-stream')).toMatchObject([{ stream: 1 }]);
+    expect(effectsOfKind(effects, 'open-stream')).toEqual([]);
+    expect(applyInput(state, { kind: 'truncated', truncations: 1 })).toMatchObject([
+      { kind: 'open-stream', leader: 3, logEnd: 3 },
+    ]);
+  });
+
+  it('does not start to lead a forfeited epoch when the truncation ends', () => {
+    const state = replica(5, { forfeitedEpoch: leaderEpoch(4) });
+    applyInput(state, committed(1, ledBy(2, 3)));
+    diverged(state, 1, 3);
+    expect(effectsOfKind(applyInput(state, committed(2, ledBy(1, 4))), 'resign')).toHaveLength(1);
+    expect(applyInput(state, { kind: 'truncated', truncations: 1 })).toEqual([]);
+  });
+
+  it('does not start to lead when the truncation ends during an election', () => {
+    const state = follower(5);
+    diverged(state, 1, 3);
+    applyInput(state, committed(2, ledBy(undefined, 4)));
+    expect(applyInput(state, { kind: 'truncated', truncations: 1 })).toEqual([]);
+  });
+
+  it('sends no reports until the stream has started', () => {
+    const state = replica(5, { storedEnd: offset(2), watermark: offset(2) });
+    applyInput(state, committed(1, ledBy(2, 3)));
+    expect(stored(state, 5)).toEqual([]);
+    expect(applyInput(state, { kind: 'log-start', offset: offset(1) })).toEqual([]);
+    expect(applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(2) })).toEqual(
+      [],
+    );
+  });
+
+  it('reopens a rejected stream when the leader is reachable', () => {
+    const state = follower(3);
+    respondToOpen(state, { kind: 'rejected', code: 'UNKNOWN_LEADER_EPOCH' });
+    const effects = applyInput(state, { kind: 'leader-reachable', node: nodeId(2) });
+    expect(effects).toMatchObject([{ kind: 'open-stream', stream: 2 }]);
+  });
+
+  it('adds an epoch to the history and persists it as verified only once', () => {
+    const state = follower(3);
+    expect(effectsOfKind(started(state, 3), 'persist-verified-epoch')).toHaveLength(1);
+    replicated(state, 3, 4);
+    replicated(state, 4, 5);
+    expect(effectsOfKind(stored(state, 5), 'persist-verified-epoch')).toEqual([]);
+    expect(state.log.history.map(({ startOffset }) => startOffset)).toEqual([0, 3]);
+  });
+
+  it('stays suspect in an election whose ISR predates the corruption', () => {
+    const state = replica(3, { isSuspect: true });
+    const effects = applyInput(state, committed(1, ledBy(undefined, 2)));
+    expect(effectsOfKind(effects, 'election-report')).toMatchObject([{ isSuspect: true }]);
+  });
+
+  it.each([
+    ['is trusted again once it appears in the ELR', 3, false],
+    ['stays suspect if a recovered quorum lists it in the ELR', recoveryEpochJump, true],
+  ])('a suspect replica outside the ISR and ELR %s', (_, epoch, isSuspect) => {
+    const state = replica(3, { isSuspect: true });
+    applyInput(state, committed(1, { ...ledBy(2, 2), isr: nodes(2, 3) }));
+    const election = { ...ledBy(undefined, epoch), isr: [], elr: nodes(1, 2) };
+    expect(
+      effectsOfKind(applyInput(state, committed(5, election)), 'election-report'),
+    ).toMatchObject([{ isSuspect }]);
+  });
+
+  it('ignores a verified epoch whose write was in flight when the log was emptied', () => {
+    const state = replica(5);
+    applyInput(state, committed(1, ledBy(1, 2)));
+    expect(state.persistingEpoch).toBe(2);
+    applyInput(state, committed(2, { ...ledBy(2, 3), uncleanEpoch: leaderEpoch(3) }));
+    expect(effectsOfKind(diverged(state, undefined, 5), 'forget-verified-epoch')).toHaveLength(1);
+    applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(2) });
+    expect(state.verifiedEpoch).toBe(0);
   });
 });

@@ -1,32 +1,38 @@
-/** Node 3 is outside the in-sync set, and records never stop coming. */
-import { expect, test } from 'vitest';
-import { nearMs } from '../../../../broker/replication/core/joining.ts';
+/** In these tests, node 3 is outside the ISR while records keep arriving. */
+import { describe, expect, it } from 'vitest';
+import { joinWindowMs } from '../../../../broker/replication/core/joining.ts';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { partitionEpoch } from '../../../../proto/model/offset.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
 import {
-  answerProposal,
+  brokerEpoch,
+  leaderEpoch,
+  offset,
+  partitionEpoch,
+} from '../../../../proto/model/offset.ts';
+import {
+  applyInput,
   close,
+  effectsOfKind,
   events,
   leader,
   metadata,
   nodes,
-  only,
   produce,
   report,
+  respondToProposal,
   stored,
-  take,
   tick,
 } from './builders.ts';
 
-/** One more record, which both members store. */
+/** Appends one record, which both ISR members store. */
 function write(state: PartitionState): void {
   produce(state, { acks: 'none' });
   stored(state, state.log.end);
   report(state, 2, state.log.end);
 }
 
-/** It takes so long to store the first record, and by then there is a second. */
+/** Node 3 takes `tookMs` to store the first record, by which time there is a second. */
 function chasing(tookMs: number): PartitionState {
   const state = leader({ isr: nodes(1, 2) });
   write(state);
@@ -38,114 +44,137 @@ function chasing(tookMs: number): PartitionState {
   return state;
 }
 
-test('one that keeps up is waited for, and is proposed when it has reached the watermark', () => {
-  const state = chasing(nearMs - 1);
-  write(state);
-  expect(state.watermark).toBe(2);
-  expect(only(report(state, 3, 2), 'propose')).toHaveLength(1);
-  report(state, 3, 3);
-  expect(state.watermark).toBe(3);
-});
-
-test('the watermark moves with the one that is waited for, also while another proposal keeps it from joining', () => {
-  const state = chasing(10);
-  produce(state, { acks: 'semi-sync' });
-  write(state);
-  report(state, 3, 3);
-  expect([state.watermark, state.log.end]).toEqual([3, 4]);
-});
-
-test('and never beyond a member, however far that one is', () => {
-  const state = chasing(10);
-  produce(state, { acks: 'semi-sync' });
-  stored(state, 3);
-  report(state, 3, 3);
-  expect(state.watermark).toBe(2);
-});
-
-test('one that does not reach a watermark is not waited for, however often the leader looks', () => {
-  const state = chasing(nearMs);
-  tick(state, nearMs + 10, 10);
-  write(state);
-  expect(state.watermark).toBe(3);
-});
-
-test('one that was far behind is waited for once it keeps up', () => {
-  const state = chasing(nearMs);
-  write(state);
-  report(state, 3, 2);
-  tick(state, nearMs + 10, 10);
-  write(state);
-  expect(state.watermark).toBe(3);
-});
-
-test('one that is further behind holds up nobody', () => {
-  const state = chasing(nearMs);
-  write(state);
-  expect(state.watermark).toBe(3);
-});
-
-test('one that stops is waited for once, and not for longer than it may lag to be near', () => {
-  const state = chasing(10);
-  write(state);
-  tick(state, 10 + nearMs - 1, nearMs - 1);
-  expect([state.watermark, needsTicks(state)]).toEqual([2, true]);
-  tick(state, 10 + nearMs, 1);
-  expect(state.watermark).toBe(3);
-  tick(state, 20 + nearMs, 10);
-  write(state);
-  expect(state.watermark).toBe(4);
-});
-
-test('also one that stops at the watermark, while another proposal keeps it from joining', () => {
-  const state = chasing(10);
-  expect(only(produce(state, { acks: 'semi-sync' }), 'propose')).toHaveLength(1);
-  write(state);
-  report(state, 3, 2);
-  tick(state, 10 + nearMs - 1, nearMs - 1);
-  expect(state.watermark).toBe(2);
-  tick(state, 10 + nearMs, 1);
-  expect(state.watermark).toBe(4);
-  tick(state, 20 + nearMs, 10);
-  write(state);
-  expect(state.watermark).toBe(5);
-});
-
-test('one whose stream ends is waited for no longer', () => {
-  const state = chasing(10);
-  write(state);
-  close(state, 3, 10);
-  expect(state.watermark).toBe(3);
-});
-
 const withoutThird = {
   isr: nodes(1, 2),
-  replicas: metadata().replicas.map((one) => ({ ...one, isEligible: one.nodeId !== 3 })),
+  replicas: metadata().replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 3 })),
 };
 
-test('nor one whose broker has begun to stop', () => {
-  const state = chasing(10);
-  write(state);
-  take(state, { kind: 'metadata', metadata: metadata(withoutThird) });
-  expect(state.watermark).toBe(3);
-});
+describe('joining the ISR', () => {
+  it('holds the high watermark for a follower that keeps up, then proposes it', () => {
+    const state = chasing(joinWindowMs - 1);
+    write(state);
+    expect(state.watermark).toBe(2);
+    expect(effectsOfKind(report(state, 3, 2), 'propose')).toHaveLength(1);
+    report(state, 3, 3);
+    expect(state.watermark).toBe(3);
+  });
 
-test('nor one that has joined and left again', () => {
-  const state = chasing(10);
-  report(state, 3, 2);
-  const joined = metadata({ partitionEpoch: partitionEpoch(10) });
-  take(state, { kind: 'metadata', metadata: joined });
-  write(state);
-  const left = metadata({ ...withoutThird, partitionEpoch: partitionEpoch(11) });
-  take(state, { kind: 'metadata', metadata: left });
-  expect(state.watermark).toBe(3);
-});
+  it('advances the high watermark with the joining follower while another proposal is pending', () => {
+    const state = chasing(10);
+    produce(state, { acks: 'semi-sync' });
+    write(state);
+    report(state, 3, 3);
+    expect([state.watermark, state.log.end]).toEqual([3, 4]);
+  });
 
-test('one that leaves, and is refused, does not keep out one that stays', () => {
-  const replicas = metadata().replicas.map((one) => ({ ...one, isLeaving: one.nodeId === 3 }));
-  const state = leader({ isr: nodes(1), replicas });
-  expect(only(report(state, 3, 0), 'propose')).toHaveLength(1);
-  report(state, 2, 0);
-  answerProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(1) });
-  expect(events(tick(state, 200))).toMatchObject([{ event: 'isr-expand-proposed', added: [2] }]);
+  it('never advances the high watermark past an ISR member for a joining follower', () => {
+    const state = chasing(10);
+    produce(state, { acks: 'semi-sync' });
+    stored(state, 3);
+    report(state, 3, 3);
+    expect(state.watermark).toBe(2);
+  });
+
+  it('does not wait for a follower that has not reached the sampled high watermark', () => {
+    const state = chasing(joinWindowMs);
+    tick(state, joinWindowMs + 10, 10);
+    write(state);
+    expect(state.watermark).toBe(3);
+  });
+
+  it('waits for a formerly slow follower once it keeps up', () => {
+    const state = chasing(joinWindowMs);
+    write(state);
+    report(state, 3, 2);
+    tick(state, joinWindowMs + 10, 10);
+    write(state);
+    expect(state.watermark).toBe(3);
+  });
+
+  it('does not wait for a follower that trails by the whole join window', () => {
+    const state = chasing(joinWindowMs);
+    write(state);
+    expect(state.watermark).toBe(3);
+  });
+
+  it('waits only once, for one join window, for a follower that stalls', () => {
+    const state = chasing(10);
+    write(state);
+    tick(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
+    expect([state.watermark, needsTicks(state)]).toEqual([2, true]);
+    tick(state, 10 + joinWindowMs, 1);
+    expect(state.watermark).toBe(3);
+    tick(state, 20 + joinWindowMs, 10);
+    write(state);
+    expect(state.watermark).toBe(4);
+  });
+
+  it('waits only once for a follower that stalls at the high watermark during another proposal', () => {
+    const state = chasing(10);
+    expect(effectsOfKind(produce(state, { acks: 'semi-sync' }), 'propose')).toHaveLength(1);
+    write(state);
+    report(state, 3, 2);
+    tick(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
+    expect(state.watermark).toBe(2);
+    tick(state, 10 + joinWindowMs, 1);
+    expect(state.watermark).toBe(4);
+    tick(state, 20 + joinWindowMs, 10);
+    write(state);
+    expect(state.watermark).toBe(5);
+  });
+
+  it('stops waiting when the follower closes its stream', () => {
+    const state = chasing(10);
+    write(state);
+    close(state, 3, 10);
+    expect(state.watermark).toBe(3);
+  });
+
+  it('stops waiting when the follower becomes ineligible', () => {
+    const state = chasing(10);
+    write(state);
+    applyInput(state, { kind: 'metadata', metadata: metadata(withoutThird) });
+    expect(state.watermark).toBe(3);
+  });
+
+  it('stops waiting for a follower that has joined and left again', () => {
+    const state = chasing(10);
+    report(state, 3, 2);
+    const joined = metadata({ partitionEpoch: partitionEpoch(10) });
+    applyInput(state, { kind: 'metadata', metadata: joined });
+    write(state);
+    const left = metadata({ ...withoutThird, partitionEpoch: partitionEpoch(11) });
+    applyInput(state, { kind: 'metadata', metadata: left });
+    expect(state.watermark).toBe(3);
+  });
+
+  it('does not let a rejected replica that is being removed block one that stays', () => {
+    const replicas = metadata().replicas.map((item) => ({ ...item, isLeaving: item.nodeId === 3 }));
+    const state = leader({ isr: nodes(1), replicas });
+    expect(effectsOfKind(report(state, 3, 0), 'propose')).toHaveLength(1);
+    report(state, 2, 0);
+    respondToProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(1) });
+    expect(events(tick(state, 200))).toMatchObject([{ event: 'isr-expand-proposed', added: [2] }]);
+  });
+
+  it('does not propose a follower until it has applied the record deletions', () => {
+    const state = leader({ isr: nodes(1, 2) });
+    produce(state, { count: 4 });
+    stored(state, 4);
+    const report = (follower: number, logStart: number) =>
+      applyInput(state, {
+        ...{ kind: 'follower-reported', follower: nodeId(follower), stream: 1 },
+        ...{ brokerEpoch: brokerEpoch(follower), leaderEpoch: leaderEpoch(1) },
+        ...{ logEnd: offset(4), storedEnd: offset(4), logStart: offset(logStart) },
+      });
+    report(2, 0);
+    applyInput(state, { kind: 'log-start', offset: offset(2) });
+    expect(effectsOfKind(report(3, 0), 'propose')).toEqual([]);
+    report(3, 2);
+    const [proposed] = effectsOfKind(
+      applyInput(state, { kind: 'tick', nowMs: 10, ableToServeMs: 10 }),
+      'propose',
+    );
+    expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);
+  });
 });

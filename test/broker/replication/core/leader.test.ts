@@ -1,32 +1,36 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import { everyRule } from '../../../../broker/replication/core/rules.ts';
+import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
-  answerProposal,
+  applyInput,
   close,
+  committed,
+  effectsOfKind,
+  follower,
   leader,
   metadata,
   nodes,
-  only,
   open,
   produce,
   replica,
   replies,
   report,
+  respondToProposal,
   stored,
-  take,
   tick,
 } from './builders.ts';
 
-const promise = metadata({
+const leaderless = metadata({
   leader: undefined,
   leaderEpoch: leaderEpoch(2),
   partitionEpoch: partitionEpoch(2),
 });
 
-describe('watermark', () => {
-  test('moves to the smallest stored end of the maximal ISR', () => {
+describe('leader high watermark', () => {
+  it('moves to the smallest stored end of the maximal ISR', () => {
     const state = leader();
     produce(state, { count: 3 });
     stored(state, 3);
@@ -36,48 +40,48 @@ describe('watermark', () => {
     expect(state.watermark).toBe(2);
   });
 
-  test('rests while the committed ISR is below the minimum', () => {
+  it('does not advance below min ISR', () => {
     const state = leader({ isr: nodes(1) });
     produce(state, { acks: 'leader' });
     stored(state, 1);
     expect(state.watermark).toBe(0);
   });
 
-  test('waits for a proposed member until the proposal is refused for certain', () => {
+  it('waits for a proposed member until the proposal is definitely rejected', () => {
     const state = leader({ isr: nodes(1, 2) });
-    const [proposed] = only(report(state, 3, 0), 'propose');
+    const [proposed] = effectsOfKind(report(state, 3, 0), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
     expect(state.watermark).toBe(0);
-    const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    answerProposal(state, answer);
+    const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
+    respondToProposal(state, response);
     expect(state.watermark).toBe(1);
   });
 
-  test('keeps waiting for the union where the outcome is unknown and the retry is refused', () => {
+  it('keeps waiting for a proposed member if an attempt is undecided and its retry is rejected', () => {
     const state = leader({ isr: nodes(1, 2) });
     report(state, 3, 0);
-    answerProposal(state, { kind: 'unknown' });
+    respondToProposal(state, { kind: 'unknown' });
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    const again = only(tick(state, 1_000, 0), 'propose');
+    const again = effectsOfKind(tick(state, 1_000, 0), 'propose');
     expect(again.map(({ proposal }) => proposal.proposal)).toEqual([2]);
-    const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    const reaffirmed = answerProposal(state, answer);
-    expect(only(reaffirmed, 'propose')[0]?.proposal.isr.length).toBe(2);
+    const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
+    const reaffirmed = respondToProposal(state, response);
+    expect(effectsOfKind(reaffirmed, 'propose')[0]?.proposal.isr.length).toBe(2);
     expect(state.watermark).toBe(0);
     const isr = nodes(1, 2);
-    take(state, {
+    applyInput(state, {
       kind: 'metadata',
       metadata: metadata({ isr, partitionEpoch: partitionEpoch(2) }),
     });
     expect(state.watermark).toBe(1);
   });
 
-  test('counts no report of another stream, epoch, or beyond the log', () => {
+  it('ignores reports from an old stream or beyond the log end', () => {
     const state = leader();
     produce(state);
     stored(state, 1);
@@ -88,19 +92,19 @@ describe('watermark', () => {
     expect(state.watermark).toBe(0);
   });
 
-  test('does not count the leader itself before its verified epoch is durable', () => {
+  it('does not count the leader itself before its verified epoch is durable', () => {
     const state = replica(2);
-    take(state, { kind: 'metadata', metadata: metadata({ isr: nodes(1, 2) }) });
+    applyInput(state, { kind: 'metadata', metadata: metadata({ isr: nodes(1, 2) }) });
     open(state, 2);
     report(state, 2, 2);
     expect(state.watermark).toBe(0);
-    take(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(1) });
+    applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(1) });
     expect(state.watermark).toBe(2);
   });
 });
 
-describe('waiting requests', () => {
-  test('none is answered at once, leader when stored, all at the watermark', () => {
+describe('leader acknowledgements', () => {
+  it('acknowledges acks=none at once, acks=leader when stored and acks=all when committed', () => {
     const state = leader();
     expect(replies(produce(state, { token: 1, acks: 'none' }))).toEqual(['1 acked']);
     produce(state, { token: 2, acks: 'leader' });
@@ -110,25 +114,25 @@ describe('waiting requests', () => {
     expect(replies(report(state, 3, 3))).toEqual(['3 acked']);
   });
 
-  test('at step-down everything is answered as maybe written', () => {
+  it('fails pending requests as maybe-written on step-down', () => {
     const state = leader();
     produce(state, { token: 1, acks: 'leader' });
     produce(state, { token: 2, acks: 'all' });
-    expect(replies(take(state, { kind: 'metadata', metadata: promise }))).toEqual([
+    expect(replies(applyInput(state, { kind: 'metadata', metadata: leaderless }))).toEqual([
       '1 LEADERSHIP_LOST maybe-written',
       '2 LEADERSHIP_LOST maybe-written',
     ]);
   });
 
-  test('without that rule they would never be answered', () => {
+  it('leaves requests pending on step-down if that rule is switched off', () => {
     const rules = { ...everyRule, failsWaitersAtStepDown: false };
     const state = replica(0, { rules });
-    take(state, { kind: 'metadata', metadata: metadata() });
+    applyInput(state, { kind: 'metadata', metadata: metadata() });
     produce(state, { acks: 'leader' });
-    expect(replies(take(state, { kind: 'metadata', metadata: promise }))).toEqual([]);
+    expect(replies(applyInput(state, { kind: 'metadata', metadata: leaderless }))).toEqual([]);
   });
 
-  test('time out as maybe written, each level with its own code', () => {
+  it('times requests out as maybe-written, with an error code for each acks level', () => {
     const state = leader();
     produce(state, { token: 1, acks: 'all' });
     produce(state, { token: 2, acks: 'semi-sync' });
@@ -136,7 +140,7 @@ describe('waiting requests', () => {
     expect(replies(tick(state, 30_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
   });
 
-  test('semi-sync degrades where the topic allows it, says so, and recovers', () => {
+  it('marks semi-sync acknowledgements as degraded after the timeout, and recovers', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncOnTimeout: 'degrade' });
     produce(state, { token: 1, acks: 'semi-sync' });
     stored(state, 1);
@@ -149,10 +153,10 @@ describe('waiting requests', () => {
     expect(replies(report(state, 2, 3))).toEqual(['3 acked']);
   });
 
-  test('leader writes fail when the lease runs out, and are refused without it', () => {
+  it('fails pending and new leader-only writes when the lease expires', () => {
     const state = leader();
     produce(state, { token: 1, acks: 'leader' });
-    const lost = take(state, { kind: 'lease', isHeld: false });
+    const lost = applyInput(state, { kind: 'lease', isHeld: false });
     expect(replies(lost)).toEqual(['1 LEASE_LOST maybe-written']);
     expect(replies(produce(state, { token: 2, acks: 'none' }))).toEqual([
       '2 LEASE_LOST not-written',
@@ -160,29 +164,37 @@ describe('waiting requests', () => {
     produce(state, { token: 3, acks: 'all' });
     expect(state.log.end).toBe(2);
   });
+
+  it('times out one request among 200,000 without overflowing the stack', () => {
+    const state = leader();
+    produce(state, { token: 1, deadlineMs: 1_000 });
+    // Ten requests: each may hold 20,000 writes to one partition.
+    for (let token = 2; token <= 200_000; token++) produce(state, { token });
+    expect(replies(tick(state, 1_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
+  });
 });
 
-describe('refusals before the append', () => {
-  test.each([
+describe('leader checks before the append', () => {
+  it.each([
     [{ acks: 'all' } as const, 'NOT_ENOUGH_REPLICAS'],
     [{ acks: 'none', expectedOffset: offset(9) } as const, 'OFFSET_MISMATCH'],
     [{ acks: 'none', isDiskFull: true } as const, 'DISK_FULL'],
     [
-      { acks: 'none', verdict: { kind: 'refused', code: 'PRODUCER_FENCED' } } as const,
+      { acks: 'none', verdict: { kind: 'rejected', code: 'PRODUCER_FENCED' } } as const,
       'PRODUCER_FENCED',
     ],
-  ])('%o is %s, and nothing is appended', (over, code) => {
+  ])('rejects %o with %s and appends nothing', (overrides, code) => {
     const state = leader({ isr: nodes(1) });
-    expect(replies(produce(state, over))).toEqual([`1 ${code} not-written`]);
+    expect(replies(produce(state, overrides))).toEqual([`1 ${code} not-written`]);
     expect(state.log.end).toBe(0);
   });
 
-  test('k = 0 refuses semi-sync', () => {
+  it('rejects acks=semi-sync when semi.sync.replicas is 0', () => {
     const state = leader({}, { semiSyncReplicas: 0 });
     expect(replies(produce(state, { acks: 'semi-sync' }))).toEqual(['1 SEMI_SYNC_OFF not-written']);
   });
 
-  test('a duplicate is answered with its first offset, after the level is reached', () => {
+  it('acknowledges a duplicate with its original offset once it meets the acks level', () => {
     const state = leader();
     produce(state, { token: 1 });
     const verdict = { kind: 'duplicate', baseOffset: offset(0), endOffset: offset(1) } as const;
@@ -190,7 +202,7 @@ describe('refusals before the append', () => {
     expect(state.log.end).toBe(1);
     stored(state, 1);
     report(state, 2, 1);
-    const [first, second] = only(report(state, 3, 1), 'reply');
+    const [first, second] = effectsOfKind(report(state, 3, 1), 'reply');
     expect(first).toMatchObject({ token: 1, result: { receipt: { isDuplicate: false } } });
     expect(second).toMatchObject({
       token: 2,
@@ -199,8 +211,8 @@ describe('refusals before the append', () => {
   });
 });
 
-describe('lag', () => {
-  test('a follower that stays behind for the lag time is proposed to leave', () => {
+describe('leader lag tracking', () => {
+  it('proposes to remove a follower that stays behind for the lag time', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
@@ -208,12 +220,12 @@ describe('lag', () => {
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    expect(only(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
-    const [proposed] = only(tick(state, 6_000, 2_000), 'propose');
+    expect(effectsOfKind(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
+    const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2]);
   });
 
-  test('a follower that hangs below the minimum does not join again, though the watermark rests', () => {
+  it('does not re-add a hung follower while the high watermark is stuck below min ISR', () => {
     const state = leader({}, { minInsyncReplicas: 3 });
     report(state, 2, 0);
     report(state, 3, 0);
@@ -222,37 +234,39 @@ describe('lag', () => {
     stored(state, 1);
     report(state, 2, 1);
     tick(state, 4_000, 4_000);
-    expect(only(tick(state, 6_000, 2_000), 'propose')).toHaveLength(1);
+    expect(effectsOfKind(tick(state, 6_000, 2_000), 'propose')).toHaveLength(1);
     const shrunk = metadata(
       { isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) },
       { minInsyncReplicas: 3 },
     );
-    expect(only(take(state, { kind: 'metadata', metadata: shrunk }), 'propose')).toEqual([]);
-    expect(only(tick(state, 7_000, 1_000), 'propose')).toEqual([]);
-    const [joined] = only(report(state, 3, 1), 'propose');
+    expect(
+      effectsOfKind(applyInput(state, { kind: 'metadata', metadata: shrunk }), 'propose'),
+    ).toEqual([]);
+    expect(effectsOfKind(tick(state, 7_000, 1_000), 'propose')).toEqual([]);
+    const [joined] = effectsOfKind(report(state, 3, 1), 'propose');
     expect(joined?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);
   });
 
-  test('time in which the leader could not serve does not count', () => {
+  it('does not count its own stall as follower lag', () => {
     const state = leader();
     produce(state);
     stored(state, 1);
-    expect(only(tick(state, 60_000, 10), 'propose')).toEqual([]);
+    expect(effectsOfKind(tick(state, 60_000, 10), 'propose')).toEqual([]);
   });
 
-  test('a follower without a stream is proposed to leave, though nothing is written', () => {
+  it('proposes to remove a disconnected follower from an idle partition', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
     tick(state, 0, 0);
     close(state, 3);
     expect(needsTicks(state)).toBe(true);
-    expect(only(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
-    const [proposed] = only(tick(state, 6_000, 2_000), 'propose');
+    expect(effectsOfKind(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
+    const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2]);
   });
 
-  test('a follower that opens a stream again in time stays', () => {
+  it('keeps a follower that reconnects within the lag time', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
@@ -261,16 +275,63 @@ describe('lag', () => {
     tick(state, 4_000, 4_000);
     open(state, 3, 2);
     report(state, 3, 0, 2);
-    expect(only(tick(state, 6_000, 2_000), 'propose')).toEqual([]);
+    expect(effectsOfKind(tick(state, 6_000, 2_000), 'propose')).toEqual([]);
     expect(needsTicks(state)).toBe(false);
   });
 
-  test('an idle partition needs no ticks', () => {
+  it('needs no ticks while the partition is idle', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
     expect(needsTicks(state)).toBe(false);
     produce(state);
     expect(needsTicks(state)).toBe(true);
+  });
+});
+
+describe('needsTicks', () => {
+  /** A write that the follower has stored but the leader has not. */
+  function write(state: PartitionState, acks: 'leader' | 'all'): void {
+    produce(state, { acks });
+    report(state, 2, 1);
+  }
+
+  it.each<[string, (state: PartitionState) => unknown]>([
+    ['a pending acks=leader write', (state) => write(state, 'leader')],
+    ['a pending acks=all write', (state) => write(state, 'all')],
+    [
+      'a leadership transfer',
+      (state) => applyInput(state, { kind: 'transfer', successor: nodeId(2), deadlineMs: 500 }),
+    ],
+    [
+      'a semi-sync set',
+      (state) =>
+        applyInput(state, committed(2, { isr: nodes(1, 2), semiSyncMembers: nodes(1, 2) })),
+    ],
+    ['a proposal', (state) => [open(state, 3), report(state, 3, 0), close(state, 3)]],
+  ])('is true with %s', (_what, begin) => {
+    const state = leader({ isr: nodes(1, 2) }, {}, [2]);
+    report(state, 2, 0);
+    expect(needsTicks(state)).toBe(false);
+    begin(state);
+    expect(needsTicks(state)).toBe(true);
+  });
+
+  it('is false on a follower', () => {
+    expect(needsTicks(follower(3))).toBe(false);
+  });
+
+  it('is false for a disconnected follower outside the ISR, until it reconnects', () => {
+    const state = leader();
+    report(state, 2, 0);
+    report(state, 3, 0);
+    close(state, 3);
+    expect(needsTicks(state)).toBe(true);
+    const shrunk = metadata({ isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) });
+    applyInput(state, { kind: 'metadata', metadata: shrunk });
+    expect(needsTicks(state)).toBe(false);
+    open(state, 3, 2);
+    expect(needsTicks(state)).toBe(true);
+    expect(effectsOfKind(report(state, 3, 0, 2), 'propose')).toHaveLength(1);
   });
 });

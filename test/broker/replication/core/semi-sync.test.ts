@@ -1,33 +1,36 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import type { Effect } from '../../../../broker/replication/core/effects.ts';
+import { isDegraded } from '../../../../broker/replication/core/semi-sync.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
-  answerProposal,
+  applyInput,
   committed,
+  effectsOfKind,
+  events,
   leader,
   metadata,
   nodes,
-  only,
   produce,
   replies,
   report,
+  respondToProposal,
   stored,
-  take,
   tick,
 } from './builders.ts';
 
 describe('semi-sync', () => {
-  test('is acknowledged only once the set is committed', () => {
+  it('acknowledges only once the semi-sync set is committed', () => {
     const state = leader();
-    const asked = only(produce(state, { acks: 'semi-sync' }), 'propose');
-    expect(asked.map(({ proposal }) => proposal.semiSync)).toEqual(['open']);
+    const proposed = effectsOfKind(produce(state, { acks: 'semi-sync' }), 'propose');
+    expect(proposed.map(({ proposal }) => proposal.semiSync)).toEqual(['open']);
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
-    const opened = take(state, committed(2, { semiSyncMembers: nodes(1, 2, 3) }));
+    const opened = applyInput(state, committed(2, { semiSyncMembers: nodes(1, 2, 3) }));
     expect(replies(opened)).toEqual(['1 acked']);
   });
 
-  test('needs the leader among its k holders', () => {
+  it('requires the leader to be one of the k replicas', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'semi-sync' });
     report(state, 2, 1);
@@ -35,18 +38,18 @@ describe('semi-sync', () => {
     expect(replies(stored(state, 1))).toEqual(['1 acked']);
   });
 
-  test('does not count a member that is proposed to leave', () => {
+  it('does not count a member that is proposed to leave', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 3, 0);
     produce(state, { acks: 'semi-sync', token: 1 });
     stored(state, 1);
     tick(state, 0, 0);
-    const [proposed] = only(tick(state, 500, 6_000), 'propose');
+    const [proposed] = effectsOfKind(tick(state, 500, 6_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1]);
     expect(replies(report(state, 2, 1))).toEqual([]);
   });
 
-  test('settles when k of those that stay have stored what was acknowledged, not before', () => {
+  it('shrinks the set only once k remaining members have all acknowledged records', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
@@ -56,56 +59,56 @@ describe('semi-sync', () => {
       isEligible: replica.nodeId !== 2,
     }));
     const sets = { isr: nodes(1, 3), semiSyncMembers: nodes(1, 2, 3), replicas };
-    const shrunk = take(state, committed(2, sets));
-    expect(only(shrunk, 'propose')).toEqual([]);
-    const [settled] = only(report(state, 3, 1), 'propose');
+    const shrunk = applyInput(state, committed(2, sets));
+    expect(effectsOfKind(shrunk, 'propose')).toEqual([]);
+    const [settled] = effectsOfKind(report(state, 3, 1), 'propose');
     expect(settled?.proposal).toMatchObject({ semiSync: 'settle', semiSyncReplicas: 2 });
   });
 
-  test('is closed when unused, and nothing is acknowledged while that is pending', () => {
+  it('closes an unused set, and acknowledges nothing while that is pending', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
-    const [closing] = only(tick(state, 61_000), 'propose');
+    const [closing] = effectsOfKind(tick(state, 61_000), 'propose');
     expect(closing?.proposal.semiSync).toBe('close');
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
-    const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    const refused = answerProposal(state, answer);
-    expect(replies(refused)).toEqual(['1 acked']);
+    const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
+    const effects = respondToProposal(state, response);
+    expect(replies(effects)).toEqual(['1 acked']);
   });
 
-  test('holds its acks while a close may yet be committed', () => {
+  it('withholds acknowledgements while a close may still be committed', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
     tick(state, 61_000);
-    answerProposal(state, { kind: 'unknown' });
+    respondToProposal(state, { kind: 'unknown' });
     tick(state, 62_000, 0);
-    const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    answerProposal(state, answer);
+    const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
+    respondToProposal(state, response);
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
     const members = { semiSyncMembers: nodes(1, 2, 3) };
-    expect(replies(take(state, committed(2, members)))).toEqual(['1 acked']);
+    expect(replies(applyInput(state, committed(2, members)))).toEqual(['1 acked']);
   });
 
-  test('a raised k is asked of each ack at once, and counts in elections once settled', () => {
+  it('applies a raised k to acknowledgements at once, and then proposes it for elections', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncReplicas: 3 });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
     const effects = report(state, 3, 1);
     expect(replies(effects)).toEqual(['1 acked']);
-    expect(only(effects, 'propose')[0]?.proposal).toMatchObject({
+    expect(effectsOfKind(effects, 'propose')[0]?.proposal).toMatchObject({
       semiSync: 'settle',
       semiSyncReplicas: 3,
     });
   });
 
-  test('a settling that is asked again names the k that was judged, not one raised since', () => {
+  it('retries a settle proposal with its original k, not one raised since', () => {
     const sets = { semiSyncMembers: nodes(1, 2, 3) };
     const withK = (semiSyncReplicas: number) =>
       committed(1, { ...sets, settings: { ...metadata().settings, semiSyncReplicas } });
@@ -113,32 +116,35 @@ describe('semi-sync', () => {
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual(['1 acked']);
-    take(state, withK(1));
-    answerProposal(state, { kind: 'unknown' });
-    // Two have the record: with a k of three an election would do without both.
-    take(state, withK(3));
-    expect(only(tick(state, 200), 'propose')).toMatchObject([
+    applyInput(state, withK(1));
+    respondToProposal(state, { kind: 'unknown' });
+    // Only two replicas have the record. With k = 3, an election could miss both.
+    applyInput(state, withK(3));
+    expect(effectsOfKind(tick(state, 200), 'propose')).toMatchObject([
       { proposal: { semiSync: 'settle', semiSyncReplicas: 1 } },
     ]);
   });
 
-  test.each([
+  it.each([
     ['all are in sync', nodes(1, 2, 3)],
-    ['fewer are left than the earlier one', nodes(1)],
-  ])('a lowered k is settled, and is enough from then on, where %s', (_, isr) => {
+    ['the ISR is smaller than the old k', nodes(1)],
+  ])('applies a lowered k once it is committed, when %s', (_, isr) => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     const settings = { ...metadata().settings, semiSyncReplicas: 1 };
-    const lowered = take(state, committed(2, { isr, semiSyncMembers: nodes(1, 2, 3), settings }));
-    expect(only(lowered, 'propose')).toMatchObject([
+    const lowered = applyInput(
+      state,
+      committed(2, { isr, semiSyncMembers: nodes(1, 2, 3), settings }),
+    );
+    expect(effectsOfKind(lowered, 'propose')).toMatchObject([
       { proposal: { semiSync: 'settle', semiSyncReplicas: 1 } },
     ]);
     produce(state, { acks: 'semi-sync' });
     expect(replies(stored(state, 1))).toEqual([]);
     const settled = committed(3, { isr, semiSyncMembers: isr, semiSyncReplicas: 1, settings });
-    expect(replies(take(state, settled))).toEqual(['1 acked']);
+    expect(replies(applyInput(state, settled))).toEqual(['1 acked']);
   });
 
-  test('a replica joins with everything that was acknowledged before its stream opened', () => {
+  it('requires a joining replica to store everything acknowledged before its stream opened', () => {
     const state = leader({ isr: nodes(1, 2), semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'leader', count: 2 });
     produce(state, { acks: 'semi-sync', token: 2 });
@@ -147,7 +153,7 @@ describe('semi-sync', () => {
     const opened = { stream: 2, follower: nodeId(3) } as const;
     const before = state.role.kind === 'leader' ? state.role.followers.get(nodeId(3)) : undefined;
     expect(before?.joinsAt).toBe(0);
-    take(state, {
+    applyInput(state, {
       kind: 'follower-opened',
       ...opened,
       brokerEpoch: state.metadata?.replicas[2]?.brokerEpoch ?? state.brokerEpoch,
@@ -157,5 +163,171 @@ describe('semi-sync', () => {
     });
     const after = state.role.kind === 'leader' ? state.role.followers.get(nodeId(3)) : undefined;
     expect(after?.joinsAt).toBe(3);
+  });
+});
+
+describe('the semi-sync set', () => {
+  const sets = { semiSyncMembers: nodes(1, 2, 3) };
+  const proposedChanges = (effects: Effect[]) =>
+    effectsOfKind(effects, 'propose').map(({ proposal }) => proposal.semiSync);
+
+  it('stays open for a minute after its last use', () => {
+    const state = leader(sets);
+    for (const member of [2, 3]) report(state, member, 0);
+    tick(state, 50_000);
+    produce(state, { acks: 'semi-sync', nowMs: 50_000 });
+    stored(state, 1);
+    for (const member of [2, 3]) report(state, member, 1);
+    expect(proposedChanges(tick(state, 110_000, 60_000))).toEqual([]);
+    expect(proposedChanges(tick(state, 110_001, 1))).toEqual(['close']);
+  });
+
+  it('is not closed while an ISR member lacks acknowledged records', () => {
+    const state = leader(sets, { maxLagTimeMs: 100_000 });
+    produce(state, { acks: 'semi-sync' });
+    stored(state, 1);
+    report(state, 2, 1);
+    produce(state, { acks: 'semi-sync' });
+    report(state, 3, 0);
+    expect(proposedChanges(tick(state, 61_000))).toEqual([]);
+    expect(proposedChanges(report(state, 3, 1))).toEqual(['close']);
+  });
+
+  it('is closed after pending writes time out when semi-sync is disabled', () => {
+    const state = leader(sets);
+    produce(state, { acks: 'semi-sync' });
+    expect(proposedChanges(applyInput(state, committed(1, sets, { semiSyncReplicas: 0 })))).toEqual(
+      [],
+    );
+    stored(state, 1);
+    expect(replies(report(state, 2, 1))).toEqual([]);
+    const effects = tick(state, 1_000);
+    expect([replies(effects), proposedChanges(effects)]).toEqual([
+      ['1 SEMI_SYNC_TIMEOUT maybe-written'],
+      ['close'],
+    ]);
+  });
+
+  it('is not opened for pending writes once semi-sync is disabled', () => {
+    const state = leader();
+    produce(state, { acks: 'semi-sync' });
+    expect(proposedChanges(applyInput(state, committed(2, {}, { semiSyncReplicas: 0 })))).toEqual(
+      [],
+    );
+  });
+
+  it.each([
+    ['has grown', nodes(1, 2, 3)],
+    ['has had a member replaced', nodes(1, 3)],
+  ])('is settled when the ISR %s', (_how, isr) => {
+    const state = leader({ isr: nodes(1, 2), semiSyncMembers: nodes(1, 2) });
+    applyInput(state, committed(2, { isr, semiSyncMembers: nodes(1, 2) }));
+    expect(proposedChanges(report(state, 3, 0))).toEqual(['settle']);
+  });
+
+  it('requires a raised k while its proposal is undecided, even if k was lowered again', () => {
+    const state = leader(sets);
+    for (const member of [2, 3]) report(state, member, 0);
+    expect(proposedChanges(applyInput(state, committed(1, sets, { semiSyncReplicas: 3 })))).toEqual(
+      ['settle'],
+    );
+    applyInput(state, committed(1, sets));
+    produce(state, { acks: 'semi-sync' });
+    stored(state, 1);
+    expect(replies(report(state, 2, 1))).toEqual([]);
+    expect(replies(report(state, 3, 1))).toEqual(['1 acked']);
+  });
+});
+
+describe('semi-sync degradation', () => {
+  const sets = { semiSyncMembers: nodes(1, 2, 3) };
+
+  function waiting() {
+    const state = leader(sets, { semiSyncOnTimeout: 'degrade' });
+    produce(state, { acks: 'semi-sync' });
+    return state;
+  }
+
+  it('degrades at the timeout and acknowledges every write that the leader has stored', () => {
+    const state = waiting();
+    produce(state, { token: 2, acks: 'semi-sync', nowMs: 500 });
+    produce(state, { token: 3, acks: 'semi-sync', nowMs: 600 });
+    stored(state, 2);
+    expect(replies(tick(state, 999))).toEqual([]);
+    expect(replies(tick(state, 1_000, 1))).toEqual(['1 acked degraded', '2 acked degraded']);
+    expect(replies(stored(state, 3))).toEqual(['3 acked degraded']);
+  });
+
+  /** One request that timed out after 600 ms, followed by another with the same timeout. */
+  function afterRequestTimeout() {
+    const state = leader(sets, { semiSyncOnTimeout: 'degrade' });
+    produce(state, { acks: 'semi-sync', deadlineMs: 600 });
+    stored(state, 1);
+    expect(replies(tick(state, 600))).toEqual([expect.stringContaining('SEMI_SYNC_TIMEOUT')]);
+    produce(state, { token: 2, acks: 'semi-sync', nowMs: 700, deadlineMs: 1_300 });
+    stored(state, 2);
+    return state;
+  }
+
+  it('degrades on time even if each request times out sooner', () => {
+    const state = afterRequestTimeout();
+    expect(replies(tick(state, 999))).toEqual([]);
+    expect(replies(tick(state, 1_000, 1))).toEqual(['2 acked degraded']);
+  });
+
+  it('does not degrade early for a timed-out write that has been replicated since', () => {
+    const state = afterRequestTimeout();
+    report(state, 2, 1);
+    expect(replies(tick(state, 1_000))).toEqual([]);
+  });
+
+  it('does not degrade because of a slow disk on the leader', () => {
+    expect(tick(waiting(), 1_000)).toEqual([]);
+  });
+
+  it('does not degrade without the lease', () => {
+    const state = waiting();
+    stored(state, 1);
+    applyInput(state, { kind: 'lease', isHeld: false });
+    expect(tick(state, 1_000)).toEqual([]);
+  });
+
+  it('never degrades a write that arrives after the topic was set to fail', () => {
+    const state = waiting();
+    stored(state, 1);
+    tick(state, 1_000);
+    expect(isDegraded(state)).toBe(true);
+    applyInput(state, committed(1, sets));
+    expect(isDegraded(state)).toBe(false);
+    produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
+    expect(replies(stored(state, 2))).toEqual([]);
+  });
+
+  it('recovers without pending writes once a follower has caught up', () => {
+    const state = waiting();
+    stored(state, 1);
+    tick(state, 1_000);
+    expect(events(report(state, 2, 0))).toEqual([]);
+    expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
+  });
+
+  it('recovers after the set was closed, so that the next write waits for a follower', () => {
+    const state = waiting();
+    stored(state, 1);
+    tick(state, 1_000);
+    applyInput(state, committed(2, { semiSyncMembers: [] }, { semiSyncOnTimeout: 'degrade' }));
+    expect(events(report(state, 2, 0))).toEqual([]);
+    expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
+    produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
+    expect(replies(stored(state, 2))).toEqual([]);
+  });
+
+  it('stays degraded until the set is committed, even if followers have caught up', () => {
+    const state = leader({}, { semiSyncOnTimeout: 'degrade' });
+    produce(state, { acks: 'semi-sync' });
+    stored(state, 1);
+    tick(state, 1_000);
+    report(state, 2, 1);
+    expect(isDegraded(state)).toBe(true);
   });
 });

@@ -1,0 +1,378 @@
+/**
+ * The follower side of replication from one leader broker, and the counterpart of Kafka's replica
+ * fetcher. A single stream carries every partition that this broker follows there.
+ *
+ * Open requests and reports from one event-loop tick share a frame, and only a partition's latest
+ * report is sent. A report with an unchanged stored end cannot commit anything, so it waits briefly
+ * for one that can: every frame wakes up two processes.
+ *
+ * Stream credit is returned only while the logs keep up with writing, so a slow disk slows the
+ * leader down instead of filling memory.
+ */
+import {
+  FollowerFrame,
+  LeaderFrame,
+  type OpenReplica,
+  type ReplicaReport,
+} from '../../../proto/generated/highwater/peer/v1/replication.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type {
+  LinkCloseReason,
+  LinkStream,
+  LinkStreamHandlers,
+} from '../../../proto/runtime/link.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
+import type { Replica } from '../replica.ts';
+
+export interface ReplicaReceiverOptions {
+  readonly leader: NodeId;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  openLink(handlers: LinkStreamHandlers): LinkStream;
+  /** Called when the leader responds to an open request with anything but a rejection. */
+  onOpenAccepted(): void;
+  onClosed(receiver: ReplicaReceiver, reason: LinkCloseReason): void;
+}
+
+interface ReceiverSlot {
+  readonly number: number;
+  readonly replica: Replica;
+  /** Created on first use, since most partitions never see their log start offset change. */
+  start: LogStartFollower | undefined;
+  stream: number;
+  /** The stored end last reported on this stream, or `none` before the first report. */
+  reportedStoredEnd: Offset | undefined | 'none';
+}
+
+/** The longest delay for a report whose stored end has not changed. */
+const maxReportDelayMs = 10;
+
+export class ReplicaReceiver {
+  readonly leader: NodeId;
+  readonly #options: ReplicaReceiverOptions;
+  readonly #link: LinkStream;
+  readonly #slots = new Map<number, ReceiverSlot>();
+  readonly #byReplica = new Map<Replica, ReceiverSlot>();
+  #nextSlot = 1;
+  #opens: OpenReplica[] = [];
+  #reports = new Map<number, ReplicaReport>();
+  #closes: number[] = [];
+  #isScheduled = false;
+  #hasDelayTimer = false;
+  #isClosed = false;
+
+  constructor(options: ReplicaReceiverOptions) {
+    this.#options = options;
+    this.leader = options.leader;
+    this.#link = options.openLink({
+      onFrame: (header, payload) => this.#onFrame(header, payload),
+      onClose: (reason) => this.#onClose(reason),
+    });
+  }
+
+  /** Opens a partition's stream, replacing any earlier one of the same replica. */
+  open(replica: Replica, effect: OpenStream): void {
+    let slot = this.#byReplica.get(replica);
+    if (slot === undefined) {
+      const number = this.#nextSlot++;
+      slot = {
+        number,
+        replica,
+        start: undefined,
+        stream: effect.stream,
+        reportedStoredEnd: 'none',
+      };
+      this.#slots.set(slot.number, slot);
+      this.#byReplica.set(replica, slot);
+    }
+    slot.stream = effect.stream;
+    slot.reportedStoredEnd = 'none';
+    this.#reports.delete(slot.number);
+    this.#opens.push({
+      slot: slot.number,
+      topicId: replica.topicId,
+      partition: replica.partition,
+      leaderEpoch: effect.leaderEpoch,
+      partitionEpoch: effect.partitionEpoch,
+      brokerEpoch: effect.brokerEpoch,
+      lastEpoch: effect.lastEpoch,
+      logEnd: effect.logEnd,
+      stream: effect.stream,
+    });
+    this.#schedule();
+  }
+
+  report(replica: Replica, effect: Report): void {
+    const slot = this.#byReplica.get(replica);
+    if (slot === undefined || slot.stream !== effect.stream) return;
+    const { stream, leaderEpoch, logEnd, storedEnd, logStart } = effect;
+    const { number } = slot;
+    this.#reports.set(number, { slot: number, stream, leaderEpoch, logEnd, storedEnd, logStart });
+    if (slot.reportedStoredEnd === storedEnd) return this.#scheduleDelayed();
+    slot.reportedStoredEnd = storedEnd;
+    this.#schedule();
+  }
+
+  /** Closes the slot of a replica that no longer follows this leader. */
+  forget(replica: Replica): void {
+    const slot = this.#byReplica.get(replica);
+    if (slot === undefined) return;
+    this.#byReplica.delete(replica);
+    this.#slots.delete(slot.number);
+    this.#reports.delete(slot.number);
+    this.#closes.push(slot.number);
+    this.#schedule();
+  }
+
+  close(): void {
+    this.#link.close();
+    this.#onClose('local');
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#isClosed) return;
+    this.#isScheduled = true;
+    this.#options.clock.soon(() => {
+      this.#isScheduled = false;
+      this.#flush();
+    });
+  }
+
+  #scheduleDelayed(): void {
+    if (this.#hasDelayTimer || this.#isScheduled) return;
+    this.#hasDelayTimer = true;
+    this.#options.clock.after(maxReportDelayMs, () => {
+      this.#hasDelayTimer = false;
+      if (this.#reports.size > 0) this.#schedule();
+    });
+  }
+
+  #flush(): void {
+    if (this.#isClosed) return;
+    const all = { open: this.#opens, reports: [...this.#reports.values()], close: this.#closes };
+    this.#opens = [];
+    this.#reports = new Map();
+    this.#closes = [];
+    for (const frame of splitFrames(all))
+      this.#link.send(Buffer.concat(FollowerFrame.encode(frame)));
+  }
+
+  #onFrame(header: Buffer, payload: Buffer): void {
+    let frame: LeaderFrame;
+    try {
+      frame = LeaderFrame.decode(header);
+    } catch (caught) {
+      this.#abort(HighwaterError.from(caught).message);
+      return;
+    }
+    for (const wire of frame.opened) {
+      const slot = this.#slots.get(wire.slot);
+      const response = decodeOpenResponse(wire);
+      if (slot?.stream !== wire.stream || response === undefined) continue;
+      const { stream, leaderEpoch } = wire;
+      // A started stream can be rejected too, once the leader has deleted its next records.
+      if (response.kind === 'rejected') {
+        slot.replica.step({ kind: 'stream-closed', stream });
+        continue;
+      }
+      this.#options.onOpenAccepted();
+      slot.replica.step({ kind: 'open-responded', stream, leaderEpoch, response });
+    }
+    const backlogged = this.#appendBatches(frame, payload);
+    for (const update of frame.watermarks) {
+      const slot = this.#slots.get(update.slot);
+      if (slot?.stream !== update.stream) continue;
+      const { stream, leaderEpoch, highWatermark } = update;
+      const baseOffset = slot.replica.log.endOffset;
+      slot.replica.appendReplicated({
+        stream,
+        leaderEpoch,
+        baseOffset,
+        bytes: noBytes,
+        watermark: highWatermark,
+      });
+      // Compare with the core's start offset: it is the one reported, and may trail the log's.
+      if (update.logStart <= slot.replica.state.log.start) continue;
+      slot.start ??= new LogStartFollower(slot.replica, this.#options);
+      // This must follow the high watermark update above, against which it is checked.
+      slot.start.advanceTo(update.logStart, stream);
+    }
+    this.#returnCredit(payload.length, backlogged);
+  }
+
+  /** Appends each slot's part of the payload. Returns the replicas whose logs are backlogged. */
+  #appendBatches(frame: LeaderFrame, payload: Buffer): Replica[] {
+    const backlogged: Replica[] = [];
+    let at = 0;
+    for (const entry of frame.batches) {
+      const bytes = payload.subarray(at, at + entry.bytes);
+      at += entry.bytes;
+      const slot = this.#slots.get(entry.slot);
+      if (slot?.stream !== entry.stream) continue;
+      const { stream, leaderEpoch, baseOffset, highWatermark } = entry;
+      if (!slot.replica.log.hasCapacityFor(bytes.length)) {
+        // A rejected append would fail the log. Drop the batches and reopen the stream instead.
+        slot.replica.step({ kind: 'stream-closed', stream });
+        backlogged.push(slot.replica);
+        continue;
+      }
+      const isValid =
+        bytes.length === entry.bytes &&
+        slot.replica.appendReplicated({
+          stream,
+          leaderEpoch,
+          baseOffset,
+          bytes,
+          watermark: highWatermark,
+        });
+      if (!isValid) {
+        this.#abort(
+          `batches for ${slot.replica.topicId}/${slot.replica.partition} at offset ${baseOffset} are corrupt or out of sequence`,
+        );
+        return backlogged;
+      }
+      if (slot.replica.log.isBacklogged) backlogged.push(slot.replica);
+    }
+    return backlogged;
+  }
+
+  #returnCredit(bytes: number, backlogged: readonly Replica[]): void {
+    if (bytes === 0) return;
+    if (backlogged.length === 0) {
+      this.#link.consumed(bytes);
+      return;
+    }
+    void Promise.all(backlogged.map((replica) => replica.log.drained())).then(() =>
+      this.#link.consumed(bytes),
+    );
+  }
+
+  /** Closes a stream that delivered invalid data. The replicas then reconnect (rule F25). */
+  #abort(message: string): void {
+    this.#options.logger.error(
+      'leader-frame-rejected',
+      'Received invalid data from a leader; reopening the replication stream.',
+      {
+        leader: this.leader,
+        message,
+      },
+    );
+    this.close();
+  }
+
+  #onClose(reason: LinkCloseReason): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const slot of this.#slots.values())
+      slot.replica.step({ kind: 'stream-closed', stream: slot.stream });
+    this.#options.onClosed(this, reason);
+  }
+}
+
+const deleteRetryMs = 1_000;
+
+interface LeaderLogStart {
+  readonly start: Offset;
+  readonly stream: number;
+}
+
+/**
+ * Applies the leader's record deletions to one replica, one at a time and skipping to the latest.
+ * Each deletion takes several flushes, so repeating them all would leave a slow disk ever further
+ * behind.
+ */
+class LogStartFollower {
+  readonly #replica: Replica;
+  readonly #options: ReplicaReceiverOptions;
+  #next: LeaderLogStart | undefined;
+  #isDeleting = false;
+
+  constructor(replica: Replica, options: ReplicaReceiverOptions) {
+    this.#replica = replica;
+    this.#options = options;
+  }
+
+  advanceTo(start: Offset, stream: number): void {
+    if (start > this.#replica.highWatermark) return;
+    this.#next = { start, stream };
+    if (!this.#isDeleting) void this.#delete();
+  }
+
+  /** Retries failures: the leader sends each offset once, and requires it for joining the ISR. */
+  async #delete(): Promise<void> {
+    const { clock, logger } = this.#options;
+    this.#isDeleting = true;
+    let isWarned = false;
+    for (let next = this.#take(); next !== undefined; next = this.#take()) {
+      try {
+        await this.#replica.deleteRecords(next.start);
+      } catch (error) {
+        const text = 'Could not apply a record deletion from the leader; retrying.';
+        if (!isWarned) logger.warn('delete-failed', text, { error });
+        isWarned = true;
+        this.#next ??= next;
+        await new Promise<void>((resolve) => void clock.after(deleteRetryMs, resolve));
+      }
+    }
+    this.#isDeleting = false;
+  }
+
+  /** Drops an offset from an earlier stream: a truncation may have put new records below it. */
+  #take(): LeaderLogStart | undefined {
+    const next = this.#next;
+    this.#next = undefined;
+    const { role } = this.#replica.state;
+    return role.kind === 'follower' && role.stream === next?.stream ? next : undefined;
+  }
+}
+
+/** Returns undefined for a response that this version does not understand. */
+function decodeOpenResponse({
+  answer: response,
+}: LeaderFrame['opened'][number]): OpenResponse | undefined {
+  switch (response?.kind) {
+    case 'start': {
+      const { from, epochStart, highWatermark, logStart } = response.value;
+      return { kind: 'start', from, epochStart, watermark: highWatermark, logStart };
+    }
+    case 'diverging':
+      return { kind: 'diverged', epoch: response.value.epoch, endOffset: response.value.endOffset };
+    case 'reset':
+      return { kind: 'reset', logStart: response.value.logStart };
+    case 'refused': {
+      const code = rejectionCodes.find((known) => known === response.value);
+      return code === undefined ? undefined : { kind: 'rejected', code };
+    }
+    case undefined:
+      return undefined;
+  }
+}
+
+const rejectionCodes = [
+  'FENCED_LEADER_EPOCH',
+  'UNKNOWN_LEADER_EPOCH',
+  'NOT_LEADER',
+  'STALE_BROKER_EPOCH',
+] as const;
+
+/** Splits at the entry limit. Closes go last, so a slot opened and closed in one tick ends closed. */
+function* splitFrames({ open, reports, close }: FollowerFrame): Generator<FollowerFrame> {
+  const maxEntries = limits.maxLinkFrameEntries;
+  const beforeClose = open.length + reports.length;
+  for (let at = 0; at < beforeClose + close.length; at += maxEntries) {
+    const slice = <Entry>(entries: readonly Entry[], before: number): readonly Entry[] =>
+      entries.slice(Math.max(0, at - before), Math.max(0, at + maxEntries - before));
+    yield {
+      open: slice(open, 0),
+      reports: slice(reports, open.length),
+      close: slice(close, beforeClose),
+    };
+  }
+}
+
+const noBytes: Buffer = Buffer.alloc(0);

@@ -1,0 +1,364 @@
+/**
+ * The leader side of replication to one follower broker. A single stream carries every partition
+ * that this broker leads and the other follows.
+ *
+ * Unlike in Kafka, batches are pushed as they are appended, without copying the producer's buffers.
+ * The output of one event-loop tick is coalesced into few frames. The stream's credit limits the
+ * bytes in flight, and each partition has its own window so that a slow one cannot use up that
+ * credit. Idle partitions cost nothing.
+ */
+import {
+  FollowerFrame,
+  LeaderFrame,
+  type OpenReplica,
+  type ReplicaReport,
+  type SlotBatches,
+  type SlotWatermark,
+} from '../../../proto/generated/highwater/peer/v1/replication.ts';
+import { retainedOverhead } from '../../../proto/model/buffer-retention.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
+import type { LogRead } from '../../storage/log/log-reader.ts';
+import type { OpenResponse, RespondToOpen } from '../core/effects.ts';
+import type { Replica, ReplicaLookup } from '../replica.ts';
+import { FeedScheduler } from './feed-scheduler.ts';
+import { FeedSlot, findFirstBatch, type SlotFeed } from './feed-slot.ts';
+
+export interface FollowerFeedOptions {
+  readonly follower: NodeId;
+  readonly stream: LinkStream;
+  readonly lookup: ReplicaLookup;
+  /** The reassignment throttle, shared by all feeds of this broker. */
+  readonly throttle: TokenBucket;
+  isThrottled(replica: Replica): boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  onClosed(feed: FollowerFeed): void;
+}
+
+export class FollowerFeed implements SlotFeed {
+  readonly follower: NodeId;
+  readonly #options: FollowerFeedOptions;
+  readonly #slots = new Map<number, FeedSlot>();
+  readonly #byReplica = new Map<Replica, FeedSlot>();
+  readonly #scheduler = new FeedScheduler();
+  readonly #responses: WireOpenResponse[] = [];
+  readonly #schedule: () => void;
+  #hasCredit = true;
+  /** Memory that unsent frames retain beyond their own bytes, which the credit does not count. */
+  #retainedBytes = 0;
+  #isClosed = false;
+
+  constructor(options: FollowerFeedOptions) {
+    this.#options = options;
+    this.follower = options.follower;
+    this.#schedule = oncePerTick(options.clock, () => this.#flush());
+  }
+
+  readonly handlers: LinkStreamHandlers = {
+    onFrame: (header, payload) => this.#onFrame(header, payload),
+    onDrain: () => {
+      this.#hasCredit = true;
+      this.#schedule();
+    },
+    onClose: () => this.#close(),
+  };
+
+  /** Sends the core's response to an open request. After `start`, batches follow. */
+  respondToOpen(replica: Replica, effect: RespondToOpen): void {
+    const slot = this.#byReplica.get(replica);
+    if (slot?.stream !== effect.stream || slot.brokerEpoch !== effect.brokerEpoch) return;
+    const { stream, leaderEpoch } = effect;
+    this.#responses.push({
+      slot: slot.number,
+      stream,
+      leaderEpoch,
+      answer: encodeOpenResponse(effect.response),
+    });
+    if (effect.response.kind === 'start') {
+      const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
+      const throttledBelow = this.#options.isThrottled(replica) ? end : offset(0);
+      slot.start(effect.response.from, effect.leaderEpoch, throttledBelow);
+      this.#scheduler.add(slot);
+    } else {
+      slot.stop();
+    }
+    this.#schedule();
+  }
+
+  /** Stops sending a partition that this broker no longer leads. */
+  stop(replica: Replica, stream: number): void {
+    const slot = this.#byReplica.get(replica);
+    if (slot?.stream === stream) slot.stop();
+  }
+
+  wake(slot: FeedSlot): void {
+    this.#scheduler.add(slot);
+    this.#schedule();
+  }
+
+  close(): void {
+    this.#options.stream.close();
+    this.#close();
+  }
+
+  #onFrame(header: Buffer, payload: Buffer): void {
+    if (payload.length > 0) this.#options.stream.consumed(payload.length);
+    let frame: FollowerFrame;
+    try {
+      frame = FollowerFrame.decode(header);
+    } catch (caught) {
+      const { message } = HighwaterError.from(caught);
+      this.#options.logger.warn(
+        'follower-frame-rejected',
+        'Received a malformed frame from a follower; closing its replication stream.',
+        { follower: this.follower, message },
+      );
+      this.close();
+      return;
+    }
+    for (const open of frame.open) this.#onOpen(open);
+    for (const report of frame.reports) this.#onReport(report);
+    for (const number of frame.close) this.#closeSlot(number, true);
+  }
+
+  #onOpen(open: OpenReplica): void {
+    const replica = this.#options.lookup(open.topicId, open.partition);
+    this.#closeSlot(open.slot);
+    if (replica === undefined) {
+      this.#responses.push(rejectedOpen(open.slot, open.stream, open.leaderEpoch));
+      this.#schedule();
+      return;
+    }
+    const earlier = this.#byReplica.get(replica);
+    if (earlier !== undefined) this.#closeSlot(earlier.number);
+    const slot = new FeedSlot(this, replica, open);
+    this.#slots.set(open.slot, slot);
+    this.#byReplica.set(replica, slot);
+    const { role } = replica.state;
+    // The follower learned the election result first. Wait for it instead of rejecting, which would
+    // make the follower back off and delay every acknowledgement.
+    if (role.kind === 'electing' && role.epoch === open.leaderEpoch)
+      replica.onceChanged(() => this.#beginOpen(slot, open));
+    else this.#beginOpen(slot, open);
+  }
+
+  #beginOpen(slot: FeedSlot, open: OpenReplica): void {
+    if (this.#slots.get(slot.number) !== slot) return;
+    const start = findFirstBatch(slot.replica.log, open);
+    if (start === undefined) this.#completeOpen(slot, open);
+    else
+      start.then(
+        (base) => this.#completeOpen(slot, open, base),
+        () => this.#rejectIfCurrent(slot),
+      );
+  }
+
+  #completeOpen(slot: FeedSlot, open: OpenReplica, base?: Offset): void {
+    if (this.#slots.get(slot.number) === slot) slot.open(open, base);
+  }
+
+  #onReport(report: ReplicaReport): void {
+    const slot = this.#slots.get(report.slot);
+    if (slot?.stream === report.stream) slot.onReport(report);
+  }
+
+  #closeSlot(number: number, hasLeft = false): void {
+    const slot = this.#slots.get(number);
+    if (slot === undefined) return;
+    this.#slots.delete(number);
+    this.#byReplica.delete(slot.replica);
+    slot.close(hasLeft);
+  }
+
+  get #retainsTooMuch(): boolean {
+    return this.#retainedBytes > limits.linkStreamCreditBytes;
+  }
+
+  #flush(): void {
+    while (!this.#isClosed && this.#hasCredit && !this.#retainsTooMuch) {
+      const frame = new FeedFrame();
+      // Batches must not overtake the response that starts their stream, so add them only if all
+      // responses fit. Filling the frame can itself add rejections.
+      if (this.#responses.length < limits.maxLinkFrameEntries) this.#fillFrame(frame);
+      const responses = this.#responses.splice(0, limits.maxLinkFrameEntries);
+      if (responses.length === 0 && frame.isEmpty) return;
+      const { retainedBytes, fetchedBytes } = frame;
+      this.#retainedBytes += retainedBytes;
+      this.#hasCredit = frame.send(this.#options.stream, responses, () => {
+        if (this.#scheduler.onSent(fetchedBytes) || this.#retainsTooMuch) this.#schedule();
+        this.#retainedBytes -= retainedBytes;
+      });
+    }
+  }
+
+  /** Fills a frame from the ready slots, round-robin. */
+  #fillFrame(frame: FeedFrame): void {
+    const { throttle } = this.#options;
+    while (!frame.isFull) {
+      const slot = this.#scheduler.next();
+      if (slot === undefined) return;
+      const { hasFetched } = slot;
+      // Throttle before a disk read, never after it: held-back results would pile up in memory.
+      if (slot.isThrottled && !hasFetched && !throttle.isAvailable) {
+        slot.awaitThrottle(throttle);
+        continue;
+      }
+      const read = this.#read(slot, Math.min(frame.freeBytes, limits.targetRpcMessageBytes));
+      if (read === undefined) {
+        const watermark = slot.takeWatermark();
+        if (watermark !== undefined) frame.addWatermark(watermark);
+        continue;
+      }
+      if (slot.isThrottled) throttle.consume(read.bytes);
+      if (hasFetched) this.#scheduler.onFramed(read.bytes);
+      frame.addBatches(slot.markSent(read), read, hasFetched);
+      if (slot.hasMore || slot.hasUnsentLogStart) this.#scheduler.add(slot);
+    }
+  }
+
+  /** Returns the slot's next batches if they are in memory; otherwise starts a disk read. */
+  #read(slot: FeedSlot, maxBytes: number): LogRead | undefined {
+    if (!slot.hasMore) return undefined;
+    const read = slot.readNext(maxBytes);
+    // If the records were deleted, the follower reopens and learns the new log start offset.
+    if (read === undefined) this.#reject(slot);
+    else if (read instanceof Promise) this.#awaitDisk(slot, read);
+    else if (read.bytes > 0) return read;
+    return undefined;
+  }
+
+  #awaitDisk(slot: FeedSlot, reading: Promise<LogRead>): void {
+    const from = slot.beginDiskRead();
+    this.#scheduler.onReadStarted();
+    reading.then(
+      (read) => {
+        slot.endDiskRead(from, read);
+        this.#scheduler.onReadFinished(slot);
+        this.#schedule();
+      },
+      (error: unknown) => {
+        slot.endDiskRead(from, undefined);
+        this.#scheduler.onReadFinished(slot);
+        const message = 'Could not read the log for a follower; it will reopen its stream.';
+        this.#options.logger.error('feed-read-failed', message, {
+          follower: this.follower,
+          error,
+        });
+        this.#rejectIfCurrent(slot);
+      },
+    );
+  }
+
+  /** Makes the follower reopen. Without a rejection it would wait for batches forever. */
+  #rejectIfCurrent(slot: FeedSlot): void {
+    if (this.#slots.get(slot.number) === slot) this.#reject(slot);
+    this.#schedule();
+  }
+
+  #reject(slot: FeedSlot): void {
+    this.#responses.push(rejectedOpen(slot.number, slot.stream, slot.epoch));
+    this.#closeSlot(slot.number);
+  }
+
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const number of [...this.#slots.keys()]) this.#closeSlot(number);
+    this.#options.onClosed(this);
+  }
+}
+
+/** One outgoing frame under construction, with the batches and high watermarks of many slots. */
+class FeedFrame {
+  readonly #batches: SlotBatches[] = [];
+  readonly #watermarks: SlotWatermark[] = [];
+  /** Released once the frame has been sent. */
+  readonly #reads: LogRead[] = [];
+  readonly #payload: Buffer[] = [];
+  #freeBytes: number = limits.maxCoalescedBytes;
+  #fetchedBytes = 0;
+
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
+
+  /** The payload bytes that were read from disk. */
+  get fetchedBytes(): number {
+    return this.#fetchedBytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries === 0;
+  }
+
+  get isFull(): boolean {
+    return this.#freeBytes <= 0 || this.#entries >= limits.maxLinkFrameEntries;
+  }
+
+  get #entries(): number {
+    return this.#batches.length + this.#watermarks.length;
+  }
+
+  /** Memory retained beyond the payload: recent batches are views into whole produce requests. */
+  get retainedBytes(): number {
+    return retainedOverhead(this.#payload);
+  }
+
+  addBatches(entry: SlotBatches, read: LogRead, isFromDisk: boolean): void {
+    this.#batches.push(entry);
+    this.#reads.push(read);
+    for (const buffer of read.buffers) this.#payload.push(buffer);
+    this.#freeBytes -= read.bytes;
+    if (isFromDisk) this.#fetchedBytes += read.bytes;
+  }
+
+  addWatermark(entry: SlotWatermark): void {
+    this.#watermarks.push(entry);
+  }
+
+  /** Sends the frame with the given open responses. Returns false if the stream is out of credit. */
+  send(stream: LinkStream, opened: WireOpenResponse[], onSent: () => void): boolean {
+    const reads = this.#reads;
+    const entries = { opened, batches: this.#batches, watermarks: this.#watermarks };
+    return stream.send(Buffer.concat(LeaderFrame.encode(entries)), this.#payload, () => {
+      for (const read of reads) read.release();
+      onSent();
+    });
+  }
+}
+
+type WireOpenResponse = LeaderFrame['opened'][number];
+
+/** A rejection that makes the follower reopen the partition, here or at a new leader. */
+function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): WireOpenResponse {
+  return { slot, stream, leaderEpoch, answer: { kind: 'refused', value: 'NOT_LEADER' } };
+}
+
+function encodeOpenResponse(response: OpenResponse): WireOpenResponse['answer'] {
+  switch (response.kind) {
+    case 'start':
+      return {
+        kind: 'start',
+        value: {
+          epochStart: response.epochStart,
+          highWatermark: response.watermark,
+          from: response.from,
+          logStart: response.logStart,
+        },
+      };
+    case 'diverged':
+      return { kind: 'diverging', value: { epoch: response.epoch, endOffset: response.endOffset } };
+    case 'reset':
+      return { kind: 'reset', value: { logStart: response.logStart } };
+    case 'rejected':
+      return { kind: 'refused', value: response.code };
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Turns the successor named in the metadata into one leadership transfer in the core. The same
+ * metadata is applied repeatedly, and must not restart a transfer that has timed out.
+ */
+import type { PartitionState as CommittedState } from '../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { waitsToLead } from '../core/roles.ts';
+import type { Replica } from '../replica.ts';
+import { ReplicationStreams } from '../replication-streams.ts';
+
+/**
+ * How long a leader blocks appends for its successor. It is shorter than the controller's timeout,
+ * so that a transfer that cannot finish costs clients little.
+ */
+const transferTimeoutMs = 1_000;
+
+type Assignment = Pick<CommittedState, 'successor' | 'replicas' | 'removing'>;
+
+export class TransferTracker {
+  #stopWaiting: (() => void) | undefined;
+  #current: { readonly successor: NodeId; readonly leaderEpoch: LeaderEpoch } | undefined;
+
+  /**
+   * Starts or cancels a transfer to match the metadata.
+   *
+   * The transfer starts only once the successor is reachable from this node, since it might
+   * otherwise lead without followers. Until then appends continue, and the controller eventually
+   * withdraws the transfer. The check is skipped if the successor will be the only replica.
+   */
+  update(replica: Replica, assignment: Assignment, streams: ReplicationStreams): void {
+    const { role } = replica.state;
+    const { successor, replicas, removing } = assignment;
+    this.#stopWaiting?.();
+    // A replica elected during a truncation starts to lead later, without any new metadata.
+    this.#stopWaiting = waitsToLead(replica.state)
+      ? replica.onceChanged(() => this.update(replica, assignment, streams))
+      : undefined;
+    const current = this.#current;
+    if (role.kind !== 'leader' || successor === undefined) {
+      this.#current = undefined;
+      if (current !== undefined) replica.step({ kind: 'transfer-cancelled' });
+      return;
+    }
+    const leaderEpoch = role.epoch;
+    if (current?.successor === successor && current.leaderEpoch === leaderEpoch) return;
+    const transfer = { successor, leaderEpoch };
+    this.#current = transfer;
+    const begin = (): void => {
+      if (this.#current !== transfer) return;
+      replica.step({ kind: 'transfer', successor, deadlineMs: replica.nowMs + transferTimeoutMs });
+    };
+    const needsFollowers = replicas.some((node) => node !== successor && !removing.includes(node));
+    if (needsFollowers) streams.whenReachable(successor, begin);
+    else begin();
+  }
+}

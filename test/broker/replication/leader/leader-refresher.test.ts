@@ -1,0 +1,82 @@
+import { describe, expect, it } from 'vitest';
+import { refreshBatchSize } from '../../../../broker/replication/leader/leader-refresher.ts';
+import type { PartitionDriver } from '../../../../broker/replication/partition-driver.ts';
+import { record } from '../../../../proto/metadata/records.ts';
+import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
+import { brokerEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import {
+  after,
+  clusterOf,
+  nodes,
+  state,
+  topicWith,
+} from '../../../proto/metadata/metadata-builders.ts';
+import { createManager } from '../support/manager-fixture.ts';
+
+const count = 2 * refreshBatchSize + 50;
+
+/** Node 2 leads every partition. Node 3 catches up in all of them and is then unfenced. */
+async function leadingAll(isrOf: (partition: number) => number[]) {
+  const { world, manager, node } = await createManager();
+  const three = {
+    nodeId: nodeId(3),
+    brokerEpoch: clusterOf(1, 2, 3).brokers.get(nodeId(3))?.brokerEpoch ?? brokerEpoch(0),
+  };
+  const empty = after(clusterOf(1, 2, 3), record('brokerFenced', three));
+  const partitions = Array.from({ length: count }, (_, at) =>
+    state([2, 1, 3], { partition: partitionNumber(at), isr: nodes(...isrOf(at)) }),
+  );
+  const image = after(empty, topicWith(...partitions));
+  await world.run(manager.start(empty));
+  manager.apply(image);
+  await world.run(manager.settled());
+  const proposing: PartitionDriver[] = [];
+  Object.assign(node.controller, { propose: (driver: PartitionDriver) => proposing.push(driver) });
+  for (const driver of manager.replicas()) {
+    const leaderEpoch = driver.state.metadata?.leaderEpoch;
+    if (leaderEpoch === undefined) throw new Error('expected the replica to have metadata');
+    const logEnd = offset(0);
+    const stream = {
+      follower: three.nodeId,
+      brokerEpoch: three.brokerEpoch,
+      stream: 1,
+      leaderEpoch,
+      logEnd,
+    };
+    driver.step({ kind: 'follower-opened', ...stream, lastEpoch: undefined });
+    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd });
+  }
+  const accept = (): void => {
+    const sets = { isr: nodes(2, 1, 3), semiSyncMembers: [], semiSyncReplicas: 0 };
+    const response = { kind: 'accepted', partitionEpoch: partitionEpoch(2), ...sets } as const;
+    const { leaderEpoch } = state([2, 1, 3]);
+    for (const driver of proposing.splice(0))
+      driver.step({ kind: 'proposal-resolved', leaderEpoch, proposal: 1, response });
+  };
+  expect(proposing).toEqual([]);
+  manager.apply(after(image, record('brokerUnfenced', three)));
+  return { world, manager, proposing, accept };
+}
+
+describe('LeaderRefresher', () => {
+  it('proposes a returning broker in batches, each after the responses to the previous one', async () => {
+    const { world, manager, proposing, accept } = await leadingAll(() => [2, 1]);
+    const batchSizes: number[] = [];
+    for (let round = 0; round < 4; round++) {
+      await world.settle(1_000);
+      batchSizes.push(proposing.length);
+      accept();
+    }
+    expect(batchSizes).toEqual([refreshBatchSize, refreshBatchSize, 50, 0]);
+    manager.stop();
+  });
+
+  it('refreshes a partition below min ISR without waiting for its batch', async () => {
+    const last = count - 1;
+    const { manager, proposing } = await leadingAll((partition) =>
+      partition === last ? [2] : [2, 1],
+    );
+    expect(proposing.map(({ partition }) => partition)).toContain(last);
+    manager.stop();
+  });
+});

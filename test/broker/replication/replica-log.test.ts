@@ -1,0 +1,190 @@
+import { describe, expect, it } from 'vitest';
+import { ReplicaLog } from '../../../broker/replication/replica-log.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { allOf, failWith, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
+import { keyOf, LogWorld } from '../storage/log-world.ts';
+import { metadata } from './core/builders.ts';
+import { startReplica } from './support/replica-fixture.ts';
+import { scriptedLeader } from './support/scripted-leader.ts';
+
+describe('ReplicaLog backpressure', () => {
+  it('reports an idle log as backlogged before the node-wide limit would reject its appends', async () => {
+    const world = new LogWorld();
+    world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
+    await world.start();
+    const logs = [];
+    for (let partition = 0; partition < 6; partition++) {
+      await world.create(partition);
+      logs.push(new ReplicaLog(world.log(partition)));
+    }
+    const stuck = world.disk.faults.add(onOperation('sync'), hang);
+    for (const log of logs.slice(0, 5)) log.append([batch({ baseOffset: 0, payload: 1_200 })]);
+    await world.settle();
+    const [, , , , , idle] = logs;
+    expect(idle?.isBacklogged).toBe(true);
+    let isDrained = false;
+    const drained = idle?.drained().then(() => {
+      isDrained = true;
+    });
+    await world.settle(100);
+    expect(isDrained).toBe(false);
+    expect(idle?.checkAppend(1_200)).toBeUndefined();
+    stuck.remove();
+    await world.run(Promise.resolve(drained));
+    expect(idle?.isBacklogged).toBe(false);
+  });
+
+  it('resolves drained() when a backlogged log is deleted', async () => {
+    const world = new LogWorld();
+    world.limits = { reserveBytes: 0 };
+    world.disk.latency = () => 5;
+    await world.start();
+    const log = new ReplicaLog(await world.create());
+    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {} });
+    const payload = 1024 * 1024;
+    for (let at = 0; at < 24; at++) log.append([batch({ baseOffset: at, payload })]);
+    await world.settle(4);
+    expect(log.isBacklogged).toBe(true);
+    const drained = log.drained();
+    await world.run(world.directory.delete([keyOf(0)]));
+    await world.run(drained);
+    expect(log.isBacklogged).toBe(false);
+  });
+
+  it.each([
+    ['write', 'EIO'],
+    ['sync', 'EIO'],
+    ['write', 'ENOSPC'],
+  ] as const)('resolves drained() after a %s fails with %s', async (kind, errno) => {
+    const world = new LogWorld();
+    world.limits = { reserveBytes: 0 };
+    await world.start();
+    const log = new ReplicaLog(await world.create());
+    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {} });
+    world.disk.faults.add(allOf(onOperation(kind), onPath(/\.log$/)), failWith(errno));
+    for (let at = 0; at < 17; at++) log.append([batch({ baseOffset: at, payload: 1024 * 1024 })]);
+    expect(log.isBacklogged).toBe(true);
+    await world.run(log.drained());
+    expect(world.fatal !== undefined).toBe(errno === 'EIO');
+    await world.run(log.drained());
+  });
+
+  it('resolves drained() on an idle log when storage fails for the whole node', async () => {
+    const world = new LogWorld();
+    world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
+    await world.start();
+    const busy = new ReplicaLog(await world.create(0));
+    const idle = new ReplicaLog(await world.create(1));
+    world.disk.faults.add(onOperation('write'), failWith('EIO'));
+    busy.append([batch({ baseOffset: 0, payload: 6_000 })]);
+    expect(idle.isBacklogged).toBe(true);
+    await world.run(idle.drained());
+    expect(world.fatal).toBeDefined();
+  });
+});
+
+describe('ReplicaLog.truncate', () => {
+  it('fails only the replica, recoverably, when the offset is inside a batch', async () => {
+    const endpoint = scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
+      const opened = { slot, stream, leaderEpoch: epoch };
+      if (epoch === 2) {
+        const value = { epoch: leaderEpoch(1), endOffset: offset(15) };
+        return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
+      }
+      const begin = offset(0);
+      const value = { epochStart: begin, from: begin, highWatermark: begin };
+      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      const bytes = Buffer.concat(
+        [0, 10].map((baseOffset) => batch({ baseOffset, count: 10, epoch })),
+      );
+      send(
+        { batches: [{ ...opened, baseOffset: begin, highWatermark: begin, bytes: bytes.length }] },
+        bytes,
+      );
+    });
+    const { world, driver, failures } = await startReplica(2, endpoint);
+    driver.step({ kind: 'metadata', metadata: metadata() });
+    await world.settle(1_000);
+    const next = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(2) };
+    driver.step({ kind: 'metadata', metadata: metadata(next) });
+    await world.settle(1_000);
+    expect(failures).toMatchObject([{ code: 'DAMAGED_LOG', logEndOffset: 10 }]);
+    expect(driver.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
+    // The log accepts appends, so the health check will reopen the replica.
+    expect(driver.log.checkAppend(100)).toBeUndefined();
+  });
+});
+
+describe('ReplicaLog.reset', () => {
+  it('does not treat uncommitted records as committed after a crash during the reset', async () => {
+    const endpoint = scriptedLeader(({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
+      const opened = { slot, stream, leaderEpoch: epoch };
+      if (logEnd > 0) {
+        const answer = { kind: 'reset', value: { logStart: offset(10) } } as const;
+        return send({ opened: [{ ...opened, answer }] });
+      }
+      const start = { epochStart: offset(0), from: offset(0) };
+      const value = { ...start, highWatermark: offset(0) };
+      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
+      const entry = { ...opened, baseOffset: offset(0), highWatermark: offset(1) };
+      send({ batches: [{ ...entry, bytes: bytes.length }] }, bytes);
+    });
+    const { world, log, driver } = await startReplica(2, endpoint);
+    const follow = (epoch: number): void => {
+      const at = { leaderEpoch: leaderEpoch(epoch), partitionEpoch: partitionEpoch(epoch) };
+      driver.step({ kind: 'metadata', metadata: metadata(at) });
+    };
+    follow(1);
+    await world.settle(20_000);
+    expect([log.highWatermark, log.logEndOffset]).toEqual([1, 3]);
+
+    world.stores.flushMs = 1_000;
+    follow(2);
+    await world.settle(500);
+    expect(driver.state.log.start).toBe(10);
+    await world.crash();
+    const again = world.log();
+    expect([again.highWatermark, again.logEndOffset]).toEqual([1, 3]);
+  });
+});
+
+describe('ReplicaLog high watermark checkpoint', () => {
+  /** Sends three committed records at once. */
+  const leader = () =>
+    scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
+      const opened = { slot, stream, leaderEpoch: epoch };
+      const start = { epochStart: offset(0), from: offset(0) };
+      const value = { ...start, highWatermark: offset(3) };
+      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      const bytes = batch({ baseOffset: 0, count: 3, epoch: leaderEpoch(1) });
+      const entry = { ...opened, baseOffset: offset(0), highWatermark: offset(3) };
+      send({ batches: [{ ...entry, bytes: bytes.length }] }, bytes);
+    });
+
+  it.each([
+    ['rejected', Number.MAX_SAFE_INTEGER],
+    ['not written', 0],
+  ])('stays within the log when committed batches were %s', async (_, reserveBytes) => {
+    const { world, log, driver, failures } = await startReplica(2, leader(), { reserveBytes });
+    world.disk.faults.add(allOf(onOperation('write'), onPath(/\.log$/)), failWith('ENOSPC'));
+    driver.step({ kind: 'metadata', metadata: metadata() });
+    await world.settle(1_000);
+    expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 0 }]);
+
+    // The next replica does this if the history ends with an epoch that has no records.
+    expect(await world.run(log.truncateTo(offset(0), { keepCopy: false }))).toBe(0);
+    expect(log.highWatermark).toBe(0);
+  });
+
+  it('stays within the log when the process dies before writing committed batches', async () => {
+    const { world, log } = await startReplica(2, leader());
+    log.append([batch({ baseOffset: 0, count: 3 })]);
+    log.setHighWatermark(offset(3));
+    // This persists the high watermark before the log is marked as needing recovery.
+    await world.run(log.setVerifiedEpoch(leaderEpoch(1)));
+    await world.crash();
+    expect([world.log().highWatermark, world.log().logEndOffset]).toEqual([0, 0]);
+  });
+});
