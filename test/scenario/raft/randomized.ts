@@ -13,7 +13,7 @@ export interface QuorumRunOptions {
   /** Members that may be added. */
   readonly spares: number;
   readonly steps: number;
-  /** Bare majorities and single messages: most entries stay undecided until a later leader comes. */
+  /** Uses bare majorities and single messages, so that most entries outlive their leader. */
   readonly isThin?: boolean;
   /** Voters are removed, none added. */
   readonly removes?: boolean;

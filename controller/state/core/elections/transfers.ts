@@ -224,11 +224,11 @@ class TransferPlan {
   readonly added = new Map<NodeId, number>();
   readonly #records: MetadataRecord[] = [];
   readonly #events: EventDraft[] = [];
-  readonly #shunned: AvoidedBrokers;
+  readonly #avoided: AvoidedBrokers;
   #freeSlots: number;
 
   constructor(transfers: TransferTracker) {
-    this.#shunned = transfers;
+    this.#avoided = transfers;
     this.#freeSlots = transfers.limit;
     for (const { isOverdue } of transfers.inFlight.values()) if (!isOverdue) this.#freeSlots--;
   }
@@ -248,7 +248,7 @@ class TransferPlan {
 
   /** Returns false if the reassignment cannot advance. */
   resumeReassignment(image: MetadataImage, hosted: HostedPartition): boolean {
-    const { records, events } = advanceReassignment(image, hosted, { avoided: this.#shunned });
+    const { records, events } = advanceReassignment(image, hosted, { avoided: this.#avoided });
     this.#records.push(...records);
     this.#events.push(...events);
     return records.length > 0;

@@ -84,7 +84,7 @@ describe('controller decisions on random request histories', () => {
           }
         }
       }),
-      // One history in fifty has an unclean election: with 250 of them, one run in 150 would have none.
+      // Only one history in fifty has an unclean election, so 250 runs would be flaky.
       { numRuns: 1_000 },
     );
     // Check that the histories covered the interesting states.

@@ -114,7 +114,7 @@ describe('placeReplicas', () => {
 });
 
 describe('placement while a rack is unavailable', () => {
-  /** The racks of each partition, and how many of its replicas are in sync. Nodes 1 and 2 are in rack a. */
+  /** Returns each partition's racks and ISR size. Nodes 1 and 2 are in rack a. */
   function placeWithoutRackA(
     how: 'fenced' | 'drained',
     names: string,
