@@ -294,7 +294,9 @@ export class TopicAdmin {
     if (find()?.partitions[partition] === undefined) await this.#calls.catchUp(limits);
     const topic = find();
     if (topic === undefined)
-      throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(name)} does not exist`);
+      throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(name)} does not exist`, {
+        facts: { topic: name },
+      });
     selectPartitions(topic, partition);
     return topic.topicId;
   }

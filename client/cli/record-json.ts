@@ -148,7 +148,7 @@ const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]:,]/g;
 
 /**
  * Returns the source text of a top-level member of a valid JSON object. Parsing and serializing it
- * again would round integers above 2^53, such as many IDs. As in `JSON.parse`, the last duplicate wins.
+ * again would round integers above 2^53, such as many IDs. The last duplicate wins.
  */
 function rawMember(object: string, name: string): string {
   let depth = 0;

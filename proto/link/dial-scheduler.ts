@@ -80,7 +80,7 @@ export class DialScheduler {
 
   /** Cancels the backoff for a peer that has restarted and dialled this node. */
   onInboundLink({ nodeId, incarnationId }: PeerIdentity): void {
-    // Once per incarnation, or two nodes with flapping links would cancel each other's backoff forever.
+    // Once per incarnation, or two flapping nodes would cancel each other's backoff forever.
     if (this.#incarnations.get(nodeId) === incarnationId) return;
     this.#incarnations.set(nodeId, incarnationId);
     for (const [key, { node, pending }] of [...this.#retries]) {

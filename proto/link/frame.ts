@@ -23,7 +23,7 @@
  * one is taken as a sign that the process may have died (rule 6.8).
  *
  * Only the dialling side opens streams. Stream IDs count up from 1 and are never reused on a link,
- * so a late frame for a closed stream can be distinguished from one for a stream that never existed.
+ * so a late frame for a closed stream can be distinguished from one for an unopened stream.
  */
 import { limits } from '../model/limits.ts';
 import { type LinkStreamKind, linkStreamKinds } from '../runtime/link.ts';

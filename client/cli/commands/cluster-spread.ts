@@ -17,7 +17,7 @@ const balancedMessage = 'Nothing to reassign: the active brokers are balanced.';
 const maxBlockedPolls = 20;
 /** Polls without output before a reminder is printed. */
 const maxSilentPolls = 120;
-/** Errors that affect only one reassignment: its replicas changed, or its topic or broker is gone. */
+/** Errors specific to one reassignment: its replicas changed, or its topic or broker is gone. */
 const skippableErrors = ['INVALID_REASSIGNMENT', 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'];
 
 export const clusterSpreadCommand: Command = {

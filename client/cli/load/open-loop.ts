@@ -9,7 +9,7 @@ export interface OpenLoop {
   readonly recordsPerSecond: number;
   /** Stops further sends. */
   readonly signal?: AbortSignal;
-  /** Sends one record and calls `onSettled` when it succeeds or fails. `dueMs` is in `sharedNow` time. */
+  /** Sends one record and calls `onSettled` when done. `dueMs` is in `sharedNow` time. */
   readonly send: (index: number, dueMs: number, onSettled: () => void) => void;
 }
 

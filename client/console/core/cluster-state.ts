@@ -143,7 +143,7 @@ function byName(a: PartitionView, b: PartitionView): number {
  * Adds events, skipping duplicates. Standby controllers copy the journal with its sequence numbers
  * and times, so after a failover the same event arrives again with a different term.
  */
-export function mergeEvents(
+function mergeEvents(
   existing: readonly EventRow[],
   incoming: readonly EventRow[],
 ): readonly EventRow[] {

@@ -116,7 +116,7 @@ class RecordBrowser {
     { cluster }: PageState,
     chosen: { readonly topic: string; readonly partition: number },
   ): void {
-    // Include the topic and partition from the URL even if unknown, so that the node reports the error.
+    // Offer the topic and partition in the URL even if unknown, so that the node reports the error.
     const { topic: name } = chosen;
     const names = [...new Set(cluster.ordered.map((item) => item.topic.name)).add(name)];
     const option = (value: string, text: string, isChosen: boolean): HTMLElement =>

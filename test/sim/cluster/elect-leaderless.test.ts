@@ -62,9 +62,9 @@ it('shows all that wait, and elects none unless a silent node is given up', asyn
   expect(parsed(preview.out)).toMatchObject(
     ['a', 'a', 'a', 'b'].map((topic) => ({ topic, node: 4, storedEnd: 1 })),
   );
-  expect(preview.err).toContain('Node 3 has not responded for a/2:');
+  expect(preview.err).toContain('Node 3 has not responded for a/2,');
   const { code, err } = await type('--unclean');
-  expect(err).toContain('Node 2, 3 has not responded for a/0 and 3 more:');
+  expect(err).toContain('Node 2, 3 has not responded for a/0 and 3 more,');
   expect({ code, leaders: leaders() }).toEqual({ code: 1, leaders: [none, none, none, none] });
 });
 
@@ -109,7 +109,7 @@ it('does not elect another where the one that has most goes down after it has an
   );
   expect(cluster.partitions().map(({ state }) => state.leader)).toEqual([none]);
   expect(typed.code).toBe(1);
-  expect(typed.err).toContain('Node 3 has not responded for a/0:');
+  expect(typed.err).toContain('Node 3 has not responded for a/0,');
 });
 
 /** Holds up each request for an unclean election until something has happened. */
