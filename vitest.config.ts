@@ -10,12 +10,12 @@ const alone = [
 /** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
 const searches = [
   'test/broker/coordinator/group/group-shard.test.ts',
-  'test/broker/storage/cleaner/exchange-crash.test.ts',
-  'test/broker/storage/core/many-producers.test.ts',
-  'test/broker/storage/flush-behind.test.ts',
-  'test/broker/storage/log-walk.test.ts',
-  'test/broker/storage/long-lived-logs.test.ts',
-  'test/broker/storage/staying-awake.test.ts',
+  'test/broker/storage/segment/segment-swap-crashes.test.ts',
+  'test/broker/storage/core/producer-state-scale.test.ts',
+  'test/broker/storage/flush/background-flusher.test.ts',
+  'test/broker/storage/randomized/randomized-log.test.ts',
+  'test/broker/storage/log/partition-log-longevity.test.ts',
+  'test/broker/storage/log/checkpointer-scale.test.ts',
   'test/broker/observability/console/group-pages.test.ts',
   'test/broker/replication/replication-streams-scale.test.ts',
   'test/broker/api/large-group.test.ts',

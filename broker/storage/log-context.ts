@@ -9,7 +9,7 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
-import { DataDirectory } from './data-directory.ts';
+import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
 import { BackgroundFlusher } from './flush/background-flusher.ts';
 import { LogFolders } from './flush/directory-sync.ts';

@@ -154,8 +154,8 @@ export class BatchBuilder extends RecordWriter {
 }
 
 function allocateInitial({
-  expectedBytes: expectedBytes = defaultExpectedBytes,
-  maxBytes: maxBytes,
+  expectedBytes = defaultExpectedBytes,
+  maxBytes,
 }: BatchBuilderOptions): Buffer {
   return Buffer.allocUnsafeSlow(Math.max(batchHeaderBytes, Math.min(expectedBytes, maxBytes)));
 }

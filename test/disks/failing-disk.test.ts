@@ -1,47 +1,47 @@
 /**
- * Goal: a node whose disk fails ends with a sentence, and has afterwards what it acknowledged (rule B5.2).
- * Method: a cluster of one node, which has nobody to fetch from.
+ * A node whose disk fails must exit and keep everything that it acknowledged (rule B5.2). These
+ * tests use a single node, so that replication cannot hide a loss.
  */
 import { expect, test } from 'vitest';
-import { diskStage, expectSoundFiles, startAgain } from './disk-stage.ts';
-import { writtenTopic } from './written-topic.ts';
+import { expectLogsVerify, restart, startDiskCluster } from './disk-cluster.ts';
+import { startProduceWorkload } from './produce-workload.ts';
 
 test.for([1, 60])(
-  'a start after a failed write-back does not believe the page cache: %i partitions',
+  'recovery does not trust the page cache after a failed write-back (%i partitions)',
   async (partitions, context) => {
-    const stage = await diskStage(context, ['ext4']);
-    const node = stage.cluster.node(1);
-    const disk = stage.diskOf(node);
-    // Of several pages each: the last one is written again by the next append anyway.
-    const written = await writtenTopic(stage, partitions, { valueBytes: 13_000 });
-    await written.acknowledges(5);
+    const fixture = await startDiskCluster(context, ['ext4']);
+    const node = fixture.cluster.node(1);
+    const disk = fixture.diskOf(node);
+    // Values span several pages, because the next append rewrites the last page anyway.
+    const workload = await startProduceWorkload(fixture, partitions, { valueBytes: 13_000 });
+    await workload.waitForAcks(5);
 
     await disk.failWriteBack();
     expect(await node.ended).toBe(1);
-    await disk.mend();
-    await startAgain(node);
-    await written.acknowledges(5);
+    await disk.repair();
+    await restart(node);
+    await workload.waitForAcks(5);
 
     expect(await node.kill('SIGTERM')).toBe(0);
     await disk.remount();
-    await startAgain(node);
-    await written.expectKept();
-    await expectSoundFiles(stage);
+    await restart(node);
+    await workload.expectKept();
+    await expectLogsVerify(fixture);
   },
 );
 
-test('a node whose file system is shut down beneath it ends, and says why', async (context) => {
-  const stage = await diskStage(context, ['xfs']);
-  const node = stage.cluster.node(1);
-  const written = await writtenTopic(stage, 1);
-  await written.acknowledges(50);
+test('a node logs the failure and exits when its file system is shut down', async (context) => {
+  const fixture = await startDiskCluster(context, ['xfs']);
+  const node = fixture.cluster.node(1);
+  const workload = await startProduceWorkload(fixture, 1);
+  await workload.waitForAcks(50);
 
-  await stage.diskOf(node).shutDown();
+  await fixture.diskOf(node).shutDown();
   expect(await node.ended).toBe(1);
   expect(node.log.join('')).toContain('"node-failed"');
 
-  await stage.diskOf(node).remount();
-  await startAgain(node);
-  await written.expectKept();
-  await expectSoundFiles(stage);
+  await fixture.diskOf(node).remount();
+  await restart(node);
+  await workload.expectKept();
+  await expectLogsVerify(fixture);
 });

@@ -1,30 +1,32 @@
 /**
- * Goal: the cluster goes on without a node whose disk does not answer, and takes it in again (rule B5.9).
- * Whether that node says so itself and ends, or stands still as a paused one, depends on what meets the disk first.
+ * The cluster must continue without a node whose disk hangs (rule B5.9). That node either exits or
+ * appears paused, depending on which operation hits the disk first.
  */
 import { expect, test } from 'vitest';
 import { leaderWithIsr, until } from '../support/cluster-view.ts';
-import { diskStage, expectSoundFiles } from './disk-stage.ts';
-import { topic, writtenTopic } from './written-topic.ts';
+import { expectLogsVerify, startDiskCluster } from './disk-cluster.ts';
+import { startProduceWorkload, topic } from './produce-workload.ts';
 
-test('a leader whose disk is frozen is replaced, and comes back', async (context) => {
-  const stage = await diskStage(context, ['ext4', 'ext4', 'ext4'], { 'disk-stall-ms': '3000' });
-  const { cluster, client, diskOf } = stage;
-  const place = { topic, partition: 0 };
-  const written = await writtenTopic(stage, 1);
-  await written.acknowledges(50);
-  const node = cluster.node(await leaderWithIsr(client, place, 3));
+test('a leader with a frozen disk is replaced, and rejoins the ISR after the disk thaws', async (context) => {
+  const fixture = await startDiskCluster(context, ['ext4', 'ext4', 'ext4'], {
+    'disk-stall-ms': '3000',
+  });
+  const { cluster, client, diskOf } = fixture;
+  const partition = { topic, partition: 0 };
+  const workload = await startProduceWorkload(fixture, 1);
+  await workload.waitForAcks(50);
+  const node = cluster.node(await leaderWithIsr(client, partition, 3));
 
   await diskOf(node).freeze();
-  expect(await leaderWithIsr(client, place, 2)).not.toBe(node.id);
-  await written.acknowledges(50);
+  expect(await leaderWithIsr(client, partition, 2)).not.toBe(node.id);
+  await workload.waitForAcks(50);
 
   await diskOf(node).thaw();
-  const supervised = (): Promise<number> => {
+  const restartIfExited = (): Promise<number> => {
     if (!node.isRunning) node.start();
-    return node.ready().then(() => leaderWithIsr(client, place, 3));
+    return node.ready().then(() => leaderWithIsr(client, partition, 3));
   };
-  await until(supervised, () => true, 'the node is in sync again', 60_000);
-  await written.expectKept();
-  await expectSoundFiles(stage);
+  await until(restartIfExited, () => true, 'the node is in sync again', 60_000);
+  await workload.expectKept();
+  await expectLogsVerify(fixture);
 });

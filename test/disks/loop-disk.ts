@@ -1,8 +1,7 @@
 /**
- * A file system of the kernel on a loop device, made to have things done to it. Its image lies on a tmpfs of its
- * own, so that the device can be made to fail, and nothing here touches another disk.
- *
- * Invariant: whatever is shut down, frozen or filled is first seen to be mounted from this device.
+ * A real file system on a loop device, for fault injection. Its image is on a private tmpfs, so the
+ * device can be made to fail without affecting any other disk. Destructive operations first verify
+ * that the mount point belongs to this device.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, rmdir, writeFile } from 'node:fs/promises';
@@ -12,18 +11,18 @@ import { promisify } from 'node:util';
 
 export type FileSystemKind = keyof typeof formats;
 
-/** Nothing is left for later, and no block is kept for root, who runs the nodes. */
+/** mkfs options: no lazy initialization, and no blocks reserved for root, which runs the nodes. */
 const formats = {
   ext4: ['-b', '4096', '-m', '0', '-E', 'nodiscard,lazy_itable_init=0,lazy_journal_init=0'],
   xfs: ['-K'],
   btrfs: ['-K'],
 };
 
-/** A little more than the least that xfs takes. */
+/** Slightly above the minimum size for xfs. */
 const imageMiB = 320;
 
-/** Why this machine cannot make such a disk; undefined if it can. */
-export function whyNoDisk(kind: FileSystemKind): string | undefined {
+/** Returns why this machine cannot create such a disk, or undefined if it can. */
+export function missingPrerequisite(kind: FileSystemKind): string | undefined {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'needs root on Linux';
   const tools = ['losetup', 'findmnt', 'fsfreeze', 'fstrim', 'xfs_io', `mkfs.${kind}`];
   const absent = tools.filter((tool) => spawnSync(tool, ['-V']).error !== undefined);
@@ -32,7 +31,7 @@ export function whyNoDisk(kind: FileSystemKind): string | undefined {
 }
 
 export class LoopDisk {
-  /** Where it is mounted. */
+  /** The mount point. */
   readonly path: string;
   readonly #folder: string;
   readonly #backing: string;
@@ -48,56 +47,56 @@ export class LoopDisk {
     const disk = new LoopDisk(await mkdtemp(join(tmpdir(), 'highwater-disk-')));
     try {
       await disk.#format(kind);
-    } catch (caught) {
+    } catch (error) {
       await disk.remove();
-      throw caught;
+      throw error;
     }
     return disk;
   }
 
-  /** As a power cut: nothing more reaches the device, not even the log of the file system. */
+  /** Simulates a power cut: nothing more reaches the device, not even the file system's journal. */
   async shutDown(): Promise<void> {
-    await run('xfs_io', '-x', '-c', 'shutdown', await this.#ownPath());
+    await run('xfs_io', '-x', '-c', 'shutdown', await this.#verifiedPath());
   }
 
-  /** The page cache goes: from here on what is read is what the device has. */
+  /** Drops the page cache, so that reads return what is on the device. */
   async remount(): Promise<void> {
-    await run('umount', await this.#ownPath());
+    await run('umount', await this.#verifiedPath());
     await this.#mount();
   }
 
-  /** Whoever writes waits, and cannot even be killed, until `thaw`. */
+  /** Blocks all writers, uninterruptibly, until `thaw`. */
   async freeze(): Promise<void> {
-    await run('fsfreeze', '--freeze', await this.#ownPath());
+    await run('fsfreeze', '--freeze', await this.#verifiedPath());
   }
 
   /** Does nothing to a disk that is not frozen. */
   async thaw(): Promise<void> {
-    await run('fsfreeze', '--unfreeze', await this.#ownPath()).catch(() => undefined);
+    await run('fsfreeze', '--unfreeze', await this.#verifiedPath()).catch(() => undefined);
   }
 
-  /** A stranger takes all the room there is. */
+  /** Uses up all free space, as another program might. */
   async fill(): Promise<void> {
-    await fillUp(await this.#ownPath());
+    await fillUp(await this.#verifiedPath());
   }
 
-  /** The device fails to write each block that is free now; the file system takes such writes into its cache. */
+  /** Makes writes to currently free blocks succeed in the page cache but fail on the device. */
   async failWriteBack(): Promise<void> {
-    await run('sync', '--file-system', await this.#ownPath());
+    await run('sync', '--file-system', await this.#verifiedPath());
     await run('fstrim', this.path);
     await fillUp(this.#backing);
   }
 
   /** Undoes `fill` and `failWriteBack`. */
-  async mend(): Promise<void> {
+  async repair(): Promise<void> {
     for (const folder of [this.#backing, this.path]) await rm(fillerIn(folder), { force: true });
   }
 
-  /** As far as it was made. No process may have a file on it. */
+  /** Also cleans up a partly created disk. No process may have a file open on it. */
   async remove(): Promise<void> {
     if (await isMounted(this.path)) await run('umount', this.path);
     if (this.#device !== undefined) await run('losetup', '--detach', this.#device);
-    // The device lets go of its image a moment later.
+    // The loop device releases its image asynchronously.
     if (await isMounted(this.#backing)) await run('umount', '--lazy', this.#backing);
     for (const folder of [this.path, this.#backing, this.#folder]) await rmdir(folder);
   }
@@ -109,7 +108,7 @@ export class LoopDisk {
     await run('truncate', '--size', `${imageMiB}M`, image);
     this.#device = await run('losetup', '--find', '--show', image);
     await run(`mkfs.${kind}`, '-q', ...formats[kind], this.#device);
-    // What the file system keeps for itself never fails for want of room beneath it.
+    // Preallocate, so that writes of file system metadata never fail for lack of backing space.
     await run('fallocate', '--length', `${imageMiB}M`, image);
     await this.#mount();
   }
@@ -118,7 +117,7 @@ export class LoopDisk {
     await run('mount', this.#device ?? '', this.path);
   }
 
-  async #ownPath(): Promise<string> {
+  async #verifiedPath(): Promise<string> {
     const source = await run('findmnt', '-n', '-o', 'SOURCE', '--mountpoint', this.path);
     if (source !== this.#device) throw new Error(`${this.path} is mounted from ${source}`);
     return this.path;
@@ -129,12 +128,12 @@ function fillerIn(folder: string): string {
   return join(folder, 'filler');
 }
 
-/** Large pieces first, then what they have left. */
+/** Writes large chunks first, then small ones for the remainder. */
 async function fillUp(folder: string): Promise<void> {
   for (const bytes of [1024 * 1024, 4096]) {
-    const pieces = Array<Buffer>(imageMiB * 4).fill(Buffer.alloc(bytes));
-    await writeFile(fillerIn(folder), pieces, { flag: 'a' }).catch((caught: unknown) => {
-      if ((caught as NodeJS.ErrnoException).code !== 'ENOSPC') throw caught;
+    const chunks = Array<Buffer>(imageMiB * 4).fill(Buffer.alloc(bytes));
+    await writeFile(fillerIn(folder), chunks, { flag: 'a' }).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     });
     await run('sync', '--file-system', folder);
   }
@@ -147,6 +146,6 @@ function isMounted(path: string): Promise<boolean> {
   );
 }
 
-async function run(command: string, ...words: string[]): Promise<string> {
-  return (await promisify(execFile)(command, words)).stdout.trim();
+async function run(command: string, ...args: string[]): Promise<string> {
+  return (await promisify(execFile)(command, args)).stdout.trim();
 }

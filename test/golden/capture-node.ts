@@ -1,4 +1,4 @@
-/** A node that runs alone, makes one of everything that is kept on disk, and leaves its directory. */
+/** Captures the data directory of a single node that has written every kind of persistent data. */
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -6,7 +6,7 @@ import { freePorts } from '../../broker/testing/free-ports.ts';
 import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
 
-/** What the directory must hold, as it was told when it was written. */
+/** What the node acknowledged, and so what its directory must contain. */
 export interface NodeExpectation {
   readonly clusterId: string;
   readonly storageId: string;
@@ -14,17 +14,17 @@ export interface NodeExpectation {
   readonly topics: Readonly<Record<string, Readonly<Record<string, string>>>>;
   readonly records: readonly { readonly offset: number; readonly value: string }[];
   readonly committed: number;
-  /** The offset at which the next idempotent write of any producer lands. */
+  /** The log end offset of partition 0. */
   readonly end: number;
 }
 
 export const topic = 'golden';
-export const many = 'golden-many';
+export const wideTopic = 'golden-many';
 export const manyPartitions = 48;
 const recordCount = 60;
 
 /** A node with this directory, on free ports. */
-export async function nodeOn(directory: string): Promise<ProcessNode> {
+export async function createNode(directory: string): Promise<ProcessNode> {
   const [listen, peer, http] = await freePorts(3);
   return new ProcessNode({
     id: 1,
@@ -41,9 +41,9 @@ export async function nodeOn(directory: string): Promise<ProcessNode> {
   });
 }
 
-/** Writes the directory: killed, so that it holds what only recovery can put in order. */
+/** Populates the directory, then kills the node so that opening it requires recovery. */
 export async function writeNode(directory: string): Promise<NodeExpectation> {
-  const node = await nodeOn(directory);
+  const node = await createNode(directory);
   node.start();
   try {
     await node.ready();
@@ -57,9 +57,13 @@ async function fill(node: ProcessNode): Promise<NodeExpectation> {
   const config = { 'retention.ms': '-1', 'segment.bytes': '1048576' };
   const client = await connect({ brokers: [node.grpc] });
   try {
-    const one = { partitions: 1, replicationFactor: 1, config: { 'min.insync.replicas': '1' } };
-    await client.admin.createTopic({ ...one, name: topic });
-    await client.admin.createTopic({ ...one, name: 'deleted' });
+    const singleReplica = {
+      partitions: 1,
+      replicationFactor: 1,
+      config: { 'min.insync.replicas': '1' },
+    };
+    await client.admin.createTopic({ ...singleReplica, name: topic });
+    await client.admin.createTopic({ ...singleReplica, name: 'deleted' });
     await client.admin.alterTopic(topic, config);
     await client.admin.addPartitions(topic, 2);
     await client.admin.deleteTopic('deleted');
@@ -85,28 +89,32 @@ async function fill(node: ProcessNode): Promise<NodeExpectation> {
     await consumer.close();
     const { clusterId, voters, featureLevel } = await client.admin.describeCluster();
     const storageId = voters[0]?.storageId ?? '';
-    const topics = { [topic]: { ...one.config, ...config } };
+    const topics = { [topic]: { ...singleReplica.config, ...config } };
     return { clusterId, storageId, featureLevel, topics, records, committed, end: records.length };
   } finally {
     await client.close();
   }
 }
 
-/** Many logs at once, so that their round goes through the flush journal. */
+/** Writes to many logs at once, so that the flush goes through the journal. */
 async function writeMany(client: Client): Promise<void> {
   const spec = { partitions: manyPartitions, replicationFactor: 1 };
-  await client.admin.createTopic({ ...spec, name: many, config: { 'min.insync.replicas': '1' } });
+  await client.admin.createTopic({
+    ...spec,
+    name: wideTopic,
+    config: { 'min.insync.replicas': '1' },
+  });
   const producer = client.producer({ acks: 'all' });
   const partitions = Array.from({ length: manyPartitions }, (_, partition) => partition);
   await Promise.all(
     partitions.map((partition) =>
-      producer.send({ topic: many, partition, value: `many ${partition}` }),
+      producer.send({ topic: wideTopic, partition, value: `many ${partition}` }),
     ),
   );
   await producer.close();
 }
 
-/** Keeps each file of a directory, compressed. */
+/** Copies a directory, gzipping each file. */
 export async function packDirectory(from: string, to: string): Promise<void> {
   for (const path of await filesBelow(from)) {
     const target = join(to, `${relative(from, path)}.gz`);
@@ -115,7 +123,7 @@ export async function packDirectory(from: string, to: string): Promise<void> {
   }
 }
 
-/** Lays the files out as they were. */
+/** The inverse of `packDirectory`. */
 export async function unpackDirectory(from: string, to: string): Promise<void> {
   await rm(to, { recursive: true, force: true });
   for (const path of await filesBelow(from)) {

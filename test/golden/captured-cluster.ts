@@ -1,21 +1,21 @@
-/** The cluster whose traffic is captured: three voters and a broker, behind proxies that keep what passes. */
+/** Runs three voters and one broker behind recording proxies. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { ProcessNode } from '../../broker/testing/process-node.ts';
 
-/** What a capture decides: which addresses are those of a proxy, and what the cluster does meanwhile. */
+/** Which addresses to proxy, and the workload to run. */
 export interface Capture {
-  /** The address settings of a node, but for HTTP; `at` gives its addresses 0 to 2. */
-  readonly addresses: (at: (which: number) => string) => Readonly<Record<string, string>>;
-  /** Under which of its addresses the others reach a voter. */
+  /** A node's address settings, except for HTTP. `at` returns its addresses 0 to 2. */
+  readonly addresses: (at: (index: number) => string) => Readonly<Record<string, string>>;
+  /** The index of the address at which other nodes reach a voter. */
   readonly voterAddress: number;
-  /** A proxy of one node, listening before the node starts. */
+  /** Starts one node's proxy, before the node itself starts. */
   readonly proxy: (
-    port: (which: number) => number,
+    port: (index: number) => number,
   ) => Promise<{ close(): void }> | { close(): void };
-  readonly work: (at: (id: number, which: number) => string) => Promise<void>;
+  readonly work: (at: (id: number, index: number) => string) => Promise<void>;
 }
 
 export const voters = [1, 2, 3];
@@ -27,11 +27,11 @@ const httpPort = 3;
 export async function capture({ addresses, voterAddress, proxy, work }: Capture): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
   const ports = await freePorts(capturedIds.length * portsPerNode);
-  const port = (id: number, which: number): number => ports[(id - 1) * portsPerNode + which] ?? 0;
-  const at = (id: number, which: number): string => `127.0.0.1:${port(id, which)}`;
+  const port = (id: number, index: number): number => ports[(id - 1) * portsPerNode + index] ?? 0;
+  const at = (id: number, index: number): string => `127.0.0.1:${port(id, index)}`;
   const quorum = voters.map((id) => `${id}@${at(id, voterAddress)}`).join(',');
   const proxies: { close(): void }[] = [];
-  for (const id of capturedIds) proxies.push(await proxy((which) => port(id, which)));
+  for (const id of capturedIds) proxies.push(await proxy((index) => port(id, index)));
   const nodes = capturedIds.map(
     (id) =>
       new ProcessNode({
@@ -41,7 +41,7 @@ export async function capture({ addresses, voterAddress, proxy, work }: Capture)
           ['data', join(directory, `node-${id}`)],
           ['quorum', quorum],
           ['roles', voters.includes(id) ? 'broker,controller' : 'broker'],
-          ...Object.entries(addresses((which) => at(id, which))),
+          ...Object.entries(addresses((index) => at(id, index))),
           ['http-listen', at(id, httpPort)],
           ['disk-reserve-bytes', '0'],
         ]),
@@ -54,7 +54,7 @@ export async function capture({ addresses, voterAddress, proxy, work }: Capture)
     await work(at);
   } finally {
     await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
-    for (const one of proxies) one.close();
+    for (const server of proxies) server.close();
     await rm(directory, { recursive: true, force: true });
   }
 }

@@ -1,7 +1,6 @@
 /**
- * `npx tsx test/golden/generate.ts <level>`: keeps what the built product of today writes and sends, as
- * the test data of a feature level. What is there is never written again: the data of a level is what
- * was written when it was the newest. A kind of data that a level lacks is added.
+ * `npx tsx test/golden/generate.ts <level>` captures golden data from the current build. It only
+ * adds the kinds of data that the level lacks, and never overwrites existing data.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -19,18 +18,18 @@ async function generate(level: string): Promise<void> {
   await mkdir(target, { recursive: true });
   const missing = Object.entries(kinds).filter(([name]) => !existsSync(join(target, name)));
   if (missing.length === 0)
-    throw new Error(`${target} is complete: kept data is never written again`);
+    throw new Error(`${target} is already complete; golden data must not be regenerated`);
   for (const [, write] of missing) await write(target);
 }
 
-/** Each kind of data by the file or folder that it is kept in. */
+/** The generator for each file or folder of a level. */
 const kinds: Readonly<Record<string, (target: string) => Promise<void>>> = {
-  node: keepNode,
-  wire: keepWire,
-  'grpc.json.gz': keepGrpc,
+  node: saveNode,
+  wire: saveWire,
+  'grpc.json.gz': saveGrpc,
 };
 
-async function keepNode(target: string): Promise<void> {
+async function saveNode(target: string): Promise<void> {
   const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
   try {
     const expectation = await writeNode(join(scratch, 'node'));
@@ -41,7 +40,7 @@ async function keepNode(target: string): Promise<void> {
   }
 }
 
-async function keepWire(target: string): Promise<void> {
+async function saveWire(target: string): Promise<void> {
   const conversations = await captureWire();
   await mkdir(join(target, 'wire'));
   for (const [number, { there, back }] of conversations.entries()) {
@@ -50,7 +49,7 @@ async function keepWire(target: string): Promise<void> {
   }
 }
 
-async function keepGrpc(target: string): Promise<void> {
+async function saveGrpc(target: string): Promise<void> {
   const text = JSON.stringify(await captureGrpc());
   await writeFile(join(target, 'grpc.json.gz'), gzipSync(text, { level: 9 }));
 }

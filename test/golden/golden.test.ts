@@ -1,7 +1,4 @@
-/**
- * What was written and sent at each feature level is read by the code of today. The data of a level is
- * made once, when the level is the newest (`generate.ts`), and never again.
- */
+/** The current code must read the files and traffic captured at every feature level. */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,14 +7,14 @@ import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.ts';
 import { readReplica } from '../support/cluster-view.ts';
-import type { KeptCall } from './capture-grpc.ts';
+import type { SavedCall } from './capture-grpc.ts';
 import {
-  many,
+  createNode,
   manyPartitions,
   type NodeExpectation,
-  nodeOn,
   topic,
   unpackDirectory,
+  wideTopic,
 } from './capture-node.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
@@ -25,14 +22,14 @@ import { readConversation } from './read-wire.ts';
 const root = fileURLToPath(new URL('.', import.meta.url));
 const levels = (await readdir(root)).filter((name) => name.startsWith('level-'));
 
-describe.each(levels)('what was kept at %s', (level) => {
-  it('is a directory that a node starts from, with everything that was acknowledged', async () => {
+describe.each(levels)('golden data of %s', (level) => {
+  it('starts a node from the data directory with all acknowledged data intact', async () => {
     const text = await readFile(join(root, level, 'node.json'), 'utf8');
     const expected = JSON.parse(text) as NodeExpectation;
     const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
     const directory = join(scratch, 'node');
     await unpackDirectory(join(root, level, 'node'), directory);
-    const node = await nodeOn(directory);
+    const node = await createNode(directory);
     node.start();
     try {
       await node.ready();
@@ -49,26 +46,26 @@ describe.each(levels)('what was kept at %s', (level) => {
     }
   });
 
-  it('is bytes between nodes in which every frame and message is known', async () => {
+  it('decodes every peer link frame and message', async () => {
     const kinds = new Map<string, number>();
     const files = (await readdir(join(root, level, 'wire'))).filter((name) =>
       name.endsWith('there.gz'),
     );
     for (const file of files) {
-      const there = await unpacked(join(root, level, 'wire', file));
-      const back = await unpacked(join(root, level, 'wire', file.replace('there', 'back')));
+      const there = await readGzipped(join(root, level, 'wire', file));
+      const back = await readGzipped(join(root, level, 'wire', file.replace('there', 'back')));
       for (const kind of readConversation(there, back)) kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
     }
-    expect([...kinds.keys()].sort()).toEqual(expect.arrayContaining(known));
+    expect([...kinds.keys()].sort()).toEqual(expect.arrayContaining(requiredKinds));
   });
 
-  it('is calls of clients in which every message is read, and written again byte for byte', async () => {
-    const text = await unpacked(join(root, level, 'grpc.json.gz'));
-    const calls = (JSON.parse(text.toString()) as KeptCall[]).map(readCall);
+  it('decodes every gRPC message and re-encodes it byte for byte', async () => {
+    const text = await readGzipped(join(root, level, 'grpc.json.gz'));
+    const calls = (JSON.parse(text.toString()) as SavedCall[]).map(readCall);
     const methods = new Set(calls.map(({ path }) => path));
     expect(methods.size).toBe(methodCounts[level]);
     for (const { path, responses } of calls) if (responses > 0) methods.delete(path);
-    // Node 4 is no controller, so it is not taken in as a voter.
+    // This call has no response: it fails because node 4 is not a controller.
     expect([...methods]).toEqual(['/highwater.v1.AdminService/ChangeVoter']);
     const codes = new Set(calls.map(({ code }) => code));
     expect(codes).toContain('INVALID_TOPIC');
@@ -76,8 +73,8 @@ describe.each(levels)('what was kept at %s', (level) => {
   });
 });
 
-/** What a cluster that forms, writes, elects and hands over cannot do without. */
-const known = [
+/** The message kinds that every capture must contain. */
+const requiredKinds = [
   'control call',
   'control reply',
   'metadata',
@@ -90,7 +87,7 @@ const known = [
   'replication from leader',
 ];
 
-/** How many methods the public surface had at each level. */
+/** The number of public gRPC methods at each level. */
 const methodCounts: Readonly<Record<string, number>> = { 'level-1': 31 };
 
 async function expectKept(client: Client, expected: NodeExpectation): Promise<void> {
@@ -105,7 +102,7 @@ async function expectKept(client: Client, expected: NodeExpectation): Promise<vo
     found.map(({ offset, value }) => ({ offset: Number(offset), value: value.toString() })),
   ).toEqual(expected.records);
   for (let partition = 0; partition < manyPartitions; partition++) {
-    const [record] = await readReplica(client, { topic: many, partition });
+    const [record] = await readReplica(client, { topic: wideTopic, partition });
     expect(record?.value.toString()).toBe(`many ${partition}`);
   }
   const described = await client.admin.describeTopic(topic);
@@ -115,13 +112,13 @@ async function expectKept(client: Client, expected: NodeExpectation): Promise<vo
   await expect(client.admin.describeTopic('deleted')).rejects.toMatchObject({
     code: 'UNKNOWN_TOPIC',
   });
-  expect(await committedIn(client)).toBe(expected.committed);
+  expect(await readCommittedOffset(client)).toBe(expected.committed);
   const receipt = await client.producer().send({ topic, partition: 0, value: 'next' });
   expect(Number(receipt.offset)).toBe(expected.end);
 }
 
-/** Where the group goes on. */
-async function committedIn(client: Client): Promise<number> {
+/** The offset at which the consumer group resumes. */
+async function readCommittedOffset(client: Client): Promise<number> {
   const consumer = client.consumer({ group: 'golden-group', topics: [topic] });
   try {
     for await (const { partition, offset } of consumer) if (partition === 0) return Number(offset);
@@ -131,6 +128,6 @@ async function committedIn(client: Client): Promise<number> {
   return -1;
 }
 
-async function unpacked(path: string): Promise<Buffer> {
+async function readGzipped(path: string): Promise<Buffer> {
   return gunzipSync(await readFile(path));
 }

@@ -1,4 +1,4 @@
-/** A proxy that speaks HTTP/2 on both sides and keeps what the calls carry, as it was on the wire. */
+/** An HTTP/2 proxy that records the raw bytes of gRPC calls. */
 import {
   type ClientHttp2Stream,
   connect,
@@ -8,16 +8,16 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 
-/** One call: the framed messages of both sides, and how it ended. */
+/** `there` and `back` hold the framed requests and responses. */
 export interface GrpcCall {
   readonly path: string;
   readonly there: Buffer[];
   readonly back: Buffer[];
-  /** Of the end: `grpc-status` and what goes with it; empty for a call that was cut. */
+  /** The `grpc-*` trailers. Empty if the call was cancelled. */
   trailers: Readonly<Record<string, string>>;
 }
 
-/** Passes every call on to the target and adds it to the list. */
+/** Forwards every call to the target port and records it in `calls`. */
 export async function grpcProxy(
   listen: number,
   target: number,
@@ -25,9 +25,9 @@ export async function grpcProxy(
 ): Promise<Http2Server> {
   const server = createServer();
   server.on('session', (session) => {
-    const onward = connect(`http://127.0.0.1:${target}`);
-    onward.on('error', () => session.destroy()).on('close', () => session.destroy());
-    session.on('error', () => onward.destroy()).on('close', () => onward.destroy());
+    const upstream = connect(`http://127.0.0.1:${target}`);
+    upstream.on('error', () => session.destroy()).on('close', () => session.destroy());
+    session.on('error', () => upstream.destroy()).on('close', () => upstream.destroy());
     session.on('stream', (from: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       const call: GrpcCall = {
         path: headers[':path'] ?? '',
@@ -37,15 +37,15 @@ export async function grpcProxy(
       };
       calls.push(call);
       from.on('error', () => undefined);
-      if (onward.closed || onward.destroyed) return from.close();
-      pass(from, onward.request(headers, { endStream: false }), call);
+      if (upstream.closed || upstream.destroyed) return from.close();
+      forward(from, upstream.request(headers, { endStream: false }), call);
     });
   });
   await new Promise<void>((resolve) => server.listen(listen, '127.0.0.1', resolve));
   return server;
 }
 
-function pass(from: ServerHttp2Stream, to: ClientHttp2Stream, call: GrpcCall): void {
+function forward(from: ServerHttp2Stream, to: ClientHttp2Stream, call: GrpcCall): void {
   from.on('data', (chunk: Buffer) => call.there.push(chunk));
   to.on('data', (chunk: Buffer) => call.back.push(chunk));
   from.pipe(to);
@@ -53,13 +53,13 @@ function pass(from: ServerHttp2Stream, to: ClientHttp2Stream, call: GrpcCall): v
   to.on('response', (headers, flags) => {
     if (from.closed) return;
     const isEnd = (flags & endOfStream) !== 0;
-    if (isEnd) call.trailers = statusOf(headers);
+    if (isEnd) call.trailers = pickGrpcHeaders(headers);
     from.respond(headers, { waitForTrailers: !isEnd, endStream: isEnd });
     if (!isEnd) to.pipe(from);
   });
   to.on('trailers', (headers: IncomingHttpHeaders) => {
     trailers = headers;
-    call.trailers = statusOf(headers);
+    call.trailers = pickGrpcHeaders(headers);
   });
   from.on('wantTrailers', () => from.sendTrailers(trailers));
   to.on('error', () => undefined).on('close', () => {
@@ -70,10 +70,10 @@ function pass(from: ServerHttp2Stream, to: ClientHttp2Stream, call: GrpcCall): v
   });
 }
 
-/** The flag of HTTP/2 that ends a side of a stream. */
+/** HTTP/2's END_STREAM flag. */
 const endOfStream = 1;
 
-function statusOf(headers: IncomingHttpHeaders): Record<string, string> {
+function pickGrpcHeaders(headers: IncomingHttpHeaders): Record<string, string> {
   const status: Record<string, string> = {};
   for (const [name, value] of Object.entries(headers))
     if (name.startsWith('grpc-')) status[name] = String(value);

@@ -1,4 +1,4 @@
-/** Reads what two nodes sent each other with the codecs of today, down to the messages. */
+/** Decodes captured peer link traffic with the current codecs. */
 import { decodeMessage } from '../../controller/raft/codec.ts';
 import {
   MetadataFrame,
@@ -25,14 +25,14 @@ interface Frame {
   readonly payload: Buffer;
 }
 
-/** What the messages of one connection are, in order. Throws on what is not known. */
+/** Returns the kind of each message on a connection. Throws if one cannot be decoded. */
 export function readConversation(there: Buffer, back: Buffer): string[] {
   // A connection that was closed before the hello carried nothing.
   if (there.length === 0 || back.length === 0) return [];
   const kinds = new Map<number, LinkStreamKind>();
   const methods = new Map<string, number>();
-  const dialled = framesOf(there);
-  const answered = framesOf(back);
+  const dialled = decodeFrames(there);
+  const accepted = decodeFrames(back);
   for (const { type, streamId, header } of dialled) {
     if (type !== frameType.open) continue;
     const kind = readOpen(header);
@@ -41,35 +41,35 @@ export function readConversation(there: Buffer, back: Buffer): string[] {
   }
   const sides = [
     { frames: dialled, isDialler: true },
-    { frames: answered, isDialler: false },
+    { frames: accepted, isDialler: false },
   ];
-  // Calls are read before the answers to them, whichever side they come from.
-  for (const { frames, isDialler } of sides) notedCalls(frames, { kinds, methods, isDialler });
+  // Index the calls of both sides first, because decoding a reply needs its call's method.
+  for (const { frames, isDialler } of sides) indexCalls(frames, { kinds, methods, isDialler });
   return sides.flatMap(({ frames, isDialler }) =>
-    frames.flatMap((frame) => messagesOf(frame, { kinds, methods, isDialler })),
+    frames.flatMap((frame) => decodeMessageKinds(frame, { kinds, methods, isDialler })),
   );
 }
 
-interface Reading {
+interface DecodeContext {
   readonly kinds: ReadonlyMap<number, LinkStreamKind>;
   /** The method of each call, by side, stream and call id. */
   readonly methods: Map<string, number>;
   readonly isDialler: boolean;
 }
 
-function framesOf(bytes: Buffer): Frame[] {
+function decodeFrames(bytes: Buffer): Frame[] {
   const reading = readHello(bytes);
   if (reading.kind !== 'hello') throw new Error(`the hello is ${reading.kind}`);
   const frames: Frame[] = [];
   const decoder = new FrameDecoder({
     onFrame: (type, streamId, header, payload) => frames.push({ type, streamId, header, payload }),
   });
-  const fault = decoder.push(bytes.subarray(reading.used));
-  if (fault !== undefined) throw new Error(`the frames are ${fault}`);
+  const error = decoder.push(bytes.subarray(reading.used));
+  if (error !== undefined) throw new Error(`the frames are ${error}`);
   return frames;
 }
 
-function notedCalls(frames: readonly Frame[], { kinds, methods, isDialler }: Reading): void {
+function indexCalls(frames: readonly Frame[], { kinds, methods, isDialler }: DecodeContext): void {
   for (const { type, streamId, header } of frames) {
     if (type !== frameType.data || kinds.get(streamId) !== 'control') continue;
     const { kind, method, callId } = decodeEnvelope(header);
@@ -77,14 +77,14 @@ function notedCalls(frames: readonly Frame[], { kinds, methods, isDialler }: Rea
   }
 }
 
-function messagesOf(frame: Frame, reading: Reading): string[] {
+function decodeMessageKinds(frame: Frame, reading: DecodeContext): string[] {
   const { type, streamId, header, payload } = frame;
   switch (type) {
     case frameType.credit:
-      if (readCredit(header) === undefined) throw new Error('a credit that cannot be read');
+      if (readCredit(header) === undefined) throw new Error('invalid credit frame');
       return [];
     case frameType.close:
-      if (readClose(header) === undefined) throw new Error('a close that cannot be read');
+      if (readClose(header) === undefined) throw new Error('invalid close frame');
       return [];
     case frameType.data:
       break;
@@ -107,18 +107,21 @@ function messagesOf(frame: Frame, reading: Reading): string[] {
     case 'telemetry':
       return [];
     case undefined:
-      throw new Error(`data of stream ${streamId}, which nobody opened`);
+      throw new Error(`data frame for unopened stream ${streamId}`);
   }
 }
 
-function controlMessage({ streamId, header }: Frame, { methods, isDialler }: Reading): string {
+function controlMessage(
+  { streamId, header }: Frame,
+  { methods, isDialler }: DecodeContext,
+): string {
   const { kind, method, callId, message } = decodeEnvelope(header);
   switch (kind) {
     case envelopeKind.call:
-      methodOf(method).request.decode(message);
+      findMethod(method).request.decode(message);
       return 'control call';
     case envelopeKind.reply:
-      methodOf(methods.get(`${!isDialler} ${streamId} ${callId}`) ?? 0).response.decode(message);
+      findMethod(methods.get(`${!isDialler} ${streamId} ${callId}`) ?? 0).response.decode(message);
       return 'control reply';
     case envelopeKind.notice:
       if (method !== controlNotices.active) throw new Error(`notice ${method} is not known`);
@@ -128,8 +131,8 @@ function controlMessage({ streamId, header }: Frame, { methods, isDialler }: Rea
   }
 }
 
-function methodOf(number: number) {
-  const method = Object.values(controlMethods).find((one) => one.number === number);
+function findMethod(number: number) {
+  const method = Object.values(controlMethods).find((candidate) => candidate.number === number);
   if (method === undefined) throw new Error(`control method ${number} is not known`);
   return method;
 }

@@ -1,5 +1,5 @@
 /** Where the rules of logs, disks and stores are broken: walks over a crashing disk in memory. */
-import { LogWalk } from '../broker/storage/log-walk.ts';
+import { RandomizedLogRun } from '../broker/storage/randomized/randomized-log-run.ts';
 import { runRandomizedStore } from '../controller/raft/randomized-store.ts';
 import { rulesFor } from './core-rules.ts';
 import type { Harness } from './harnesses.ts';
@@ -22,7 +22,7 @@ function logWalkOf(name: string, steps: number, isHarmed = false): Harness {
     cores: ['log'],
     seedsMax: 5_000,
     run: async (mutant, seed) => {
-      const walk = new LogWalk(seed, rulesFor('log', mutant), isHarmed);
+      const walk = new RandomizedLogRun(seed, rulesFor('log', mutant), isHarmed);
       try {
         await walk.run(steps);
         return undefined;

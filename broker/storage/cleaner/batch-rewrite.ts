@@ -86,7 +86,7 @@ function* copyRetainedRecords(
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<{ readonly bytes: Buffer; readonly count: number } | undefined> {
-  const { records, retained: retained, horizonMs } = keep;
+  const { records, retained, horizonMs } = keep;
   const joined: Buffer[] = [];
   const slices: Buffer[] = [];
   let count = 0;

@@ -20,7 +20,7 @@ import {
 import { OffsetMap } from '../core/offset-map.ts';
 import { unpackProducers } from '../core/packed-producers.ts';
 import { ProducerState } from '../core/producer-state.ts';
-import { PartitionLog } from '../log/partition-log.ts';
+import type { PartitionLog } from '../log/partition-log.ts';
 import { producerSettings, replayProducers } from '../log/producer-replay.ts';
 import type { LogContext } from '../log-context.ts';
 import type { CleanerCheckpoint } from '../log-metadata.ts';

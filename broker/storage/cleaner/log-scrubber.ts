@@ -9,7 +9,7 @@ import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { createDirectoryDurably } from '../flush/directory-sync.ts';
-import { PartitionLog } from '../log/partition-log.ts';
+import type { PartitionLog } from '../log/partition-log.ts';
 import type { LogContext } from '../log-context.ts';
 import { logName } from '../log-key.ts';
 import { hasBytes } from '../log-metadata.ts';

@@ -21,7 +21,8 @@ import {
 } from '../../../proto/runtime/file-system.ts';
 import type { LogRules } from '../core/rules.ts';
 import type { DiskSpace } from '../disk-space.ts';
-import { LogChanges, LogStore } from '../log-store.ts';
+import type { LogStore } from '../log-store.ts';
+import { LogChanges } from '../log-store.ts';
 import {
   blockBytes,
   blockHeaderBytes,

@@ -105,7 +105,7 @@ export class FlushScheduler {
     if (shares.length === 0) return flushEach(inPlace);
 
     const forJournal = [...written, ...unwritten];
-    const { method: method, journalRoundsLeft } = planFlush(shares, this.#journalRoundsLeft);
+    const { method, journalRoundsLeft } = planFlush(shares, this.#journalRoundsLeft);
     this.#journalRoundsLeft = journalRoundsLeft;
     if (method === 'journal') {
       const round = journalRound(forJournal);

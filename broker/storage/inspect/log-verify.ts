@@ -40,7 +40,7 @@ export interface VerifyOptions {
 
 export async function verifyLogs(
   directory: OfflineDirectory,
-  { keys, onProgress: onProgress = () => undefined, signal }: VerifyOptions = {},
+  { keys, onProgress = () => undefined, signal }: VerifyOptions = {},
 ): Promise<VerifyReport> {
   const state: VerifyState = {
     logs: 0,

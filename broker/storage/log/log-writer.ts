@@ -22,7 +22,7 @@ import type { LogContext } from '../log-context.ts';
 import type { LogKey } from '../log-key.ts';
 import type { ActiveSegment, LogBatch, WriteGroup } from '../segment/segment.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
-import { LogTail } from './tail-cache.ts';
+import type { LogTail } from './tail-cache.ts';
 import { PendingBatches, UnstoredGroups } from './write-queues.ts';
 
 /** The delay before a write that failed on a full disk is retried. */

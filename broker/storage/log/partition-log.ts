@@ -19,7 +19,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
-import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import {
   beginEpoch,

@@ -27,7 +27,7 @@ import {
 } from '../flush/journal-format.ts';
 import { logName } from '../log-key.ts';
 import type { LogMetadata, LogPosition } from '../log-metadata.ts';
-import { LogStore } from '../log-store.ts';
+import type { LogStore } from '../log-store.ts';
 import type { HandleLease, HandlePool } from '../segment/handle-pool.ts';
 import { segmentFileName } from '../segment/segment-files.ts';
 import { ignoreUnreadable, readFully } from '../segment/segment-scan.ts';

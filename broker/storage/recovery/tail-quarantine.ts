@@ -3,10 +3,10 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { DiskSpace } from '../disk-space.ts';
+import type { DiskSpace } from '../disk-space.ts';
 import { type LogKey, logName } from '../log-key.ts';
 import type { LogPosition } from '../log-metadata.ts';
-import { HandlePool } from '../segment/handle-pool.ts';
+import type { HandlePool } from '../segment/handle-pool.ts';
 import { keepCopyFrom, listSegmentFiles } from '../segment/segment-files.ts';
 
 export interface TailQuarantineOptions {

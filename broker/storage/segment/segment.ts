@@ -10,7 +10,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../proto/runtime/file-system.ts';
 import type { LogRules } from '../core/rules.ts';
 import type { SparseIndex } from '../core/sparse-index.ts';
-import { IoWatchdog } from '../flush/io-watchdog.ts';
+import type { IoWatchdog } from '../flush/io-watchdog.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandleLease, HandlePool } from './handle-pool.ts';
 

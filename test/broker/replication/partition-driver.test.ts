@@ -10,7 +10,7 @@ import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk
 import { readerOf, room } from '../api/reader-of.ts';
 import { batch } from '../storage/batches.ts';
 import { decodeBatches, keyedBatch } from '../storage/cleaner/keyed-batches.ts';
-import { readWhole } from '../storage/walk-world.ts';
+import { readWhole } from '../storage/log-world.ts';
 import { metadata, nodes } from './core/builders.ts';
 import { startLeader, startLeaderWithLinks } from './support/leader-fixture.ts';
 import { startManagedLeader } from './support/manager-fixture.ts';

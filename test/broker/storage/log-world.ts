@@ -1,4 +1,4 @@
-/** A node's storage on a memory disk and virtual time: start, stop, kill and power loss. */
+/** Test fixture: a node's storage on an in-memory disk with virtual time, which tests can crash. */
 
 import { everyRule, type LogRules } from '../../../broker/storage/core/rules.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
@@ -71,7 +71,7 @@ export class LogWorld {
     return this.disk.mount(this.clock).list(`/data/logs/${logName(keyOf(partition))}`);
   }
 
-  /** Runs what the promise needs. */
+  /** Advances virtual time until the promise settles. */
   run<Value>(promise: Promise<Value>): Promise<Value> {
     return this.time.complete(promise, 60_000);
   }
@@ -84,7 +84,7 @@ export class LogWorld {
     return this.#directory;
   }
 
-  /** Begins a start and lets so many events of it happen; the caller ends the process. */
+  /** Runs only the first `events` events of a startup. The caller then kills the process. */
   async startAndDie(events: number): Promise<void> {
     this.#clock = this.time.clockFor('node');
     this.#open(this.#clock).catch(() => undefined);
@@ -92,7 +92,7 @@ export class LogWorld {
     await this.time.runUntil(() => this.time.executedCount >= last, 1_000);
   }
 
-  /** True if the journal holds any byte. */
+  /** Whether any journal file has been created. */
   get usesJournal(): boolean {
     const journal = findNode(this.disk.tree.root, '/data/journal');
     return journal?.kind === 'directory' && journal.entries.size > 0;
@@ -122,26 +122,26 @@ export class LogWorld {
       limits: this.limits,
       rules: this.rules,
       configOf: () => this.config,
-      onFatal: (caught) => {
-        // A process that is dead already has nothing to say.
-        if (clock === this.#clock && !this.#isDead) this.fatal = caught;
+      onFatal: (error) => {
+        // Ignore errors from a process that has already been killed.
+        if (clock === this.#clock && !this.#isDead) this.fatal = error;
       },
     });
   }
 
   async create(partition = 0): Promise<PartitionLog> {
     const [log] = await this.run(this.directory.create([keyOf(partition)]));
-    invariant(log !== undefined, 'one log is made');
+    invariant(log !== undefined, 'create must return one log');
     return log;
   }
 
   log(partition = 0): PartitionLog {
     const log = this.directory.get(keyOf(partition));
-    invariant(log !== undefined, `there is a log ${partition}`);
+    invariant(log !== undefined, `log ${partition} must exist`);
     return log;
   }
 
-  /** Appends batches of one record, each in a write of its own, so that small segments end between them. */
+  /** Appends single-record batches from offset 0, each in its own write. */
   async appendSingly(log: PartitionLog, count: number, payload: number): Promise<void> {
     for (let at = 0; at < count; at++) {
       log.append([batch({ baseOffset: at, payload })]);
@@ -149,13 +149,13 @@ export class LogWorld {
     }
   }
 
-  /** Appends a batch of one record to each of the logs, at the same time. */
+  /** Appends one record to each log within the same tick. */
   async appendToEach(keys: readonly LogKey[], baseOffset: number): Promise<void> {
     for (const { partition } of keys) this.log(partition).append([batch({ baseOffset })]);
     await this.settle();
   }
 
-  /** A clean stop. */
+  /** Shuts down cleanly. */
   async stop(): Promise<void> {
     await this.run(this.directory.close({ brokerEpoch: undefined }));
     this.kill();
@@ -169,7 +169,7 @@ export class LogWorld {
     this.stores.killProcess();
   }
 
-  /** SIGKILL, and the next start. */
+  /** Kills the process and restarts it. */
   crash(): Promise<LogDirectory> {
     this.kill();
     return this.start();
@@ -183,20 +183,38 @@ export class LogWorld {
     this.stores.crash(random, mode === 'drop' ? 'drop' : 'random');
   }
 
-  /** While no process runs: bytes of the first log's record go bad. */
-  async spoilRecord(): Promise<void> {
-    const opener = this.stores.mount(this.time.clockFor('hand'));
+  /** Corrupts the first log's metadata. The node must be stopped. */
+  async corruptMetadata(): Promise<void> {
+    const opener = this.stores.mount(this.time.clockFor('test'));
     const options = { durability: 'synced', tables: logTables } as const;
     const meta = await this.run(opener.open('/data/meta', options));
     const [entry] = meta.range('log-record', {});
-    invariant(entry !== undefined, 'there is a record');
+    invariant(entry !== undefined, 'a log must exist');
     const value = Buffer.from(entry.value).fill(0xff, 20, 30);
     await this.run(meta.commit([{ table: 'log-record', key: entry.key, value }]));
     await this.run(meta.close());
   }
 
-  /** Lets everything that is under way happen. */
+  /** Advances virtual time, so that in-flight work can finish. */
   settle(ms = 10): Promise<void> {
     return this.time.advance(ms);
   }
+}
+
+export async function readWhole(world: LogWorld, log: PartitionLog): Promise<Buffer> {
+  const buffers: Buffer[] = [];
+  for (let from = log.logStartOffset; from < log.logEndOffset; ) {
+    const request = { from, maxBytes: 4000, upTo: log.logEndOffset };
+    const read = await world.run(Promise.resolve(log.read(request)));
+    invariant(read.endOffset > from, `a read at offset ${from} must return a batch`);
+    buffers.push(...read.buffers);
+    from = read.endOffset;
+  }
+  return Buffer.concat(buffers);
+}
+
+/** Runs the next `events` events, stopping in the middle of whatever is in progress. */
+export async function runEvents(world: LogWorld, events: number): Promise<void> {
+  const last = world.time.executedCount + events;
+  await world.time.runUntil(() => world.time.executedCount >= last, 1_000);
 }

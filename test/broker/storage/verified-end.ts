@@ -1,5 +1,5 @@
 import type { LogRules } from '../../../broker/storage/core/rules.ts';
-import { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';

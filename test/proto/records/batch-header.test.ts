@@ -12,8 +12,8 @@ import { encode, sampleRecords } from './records.ts';
 const records = sampleRecords();
 const batch = encode(records, { producerId: 7, producerEpoch: 3, baseSequence: 2_147_483_647 });
 
-describe('a head', () => {
-  it('is read without its records', () => {
+describe('batch header', () => {
+  it('exposes the offsets, timestamps and producer fields', () => {
     expect(readBatchHeader(batch, 0)).toMatchObject({
       kind: 'batch',
       byteLength: batch.length,
@@ -30,7 +30,7 @@ describe('a head', () => {
     });
   });
 
-  it('is stamped in place without touching the checksum', () => {
+  it('can be stamped in place without invalidating the checksum', () => {
     const stamped = Buffer.concat([Buffer.alloc(5), batch]);
     stampBatch(stamped, 5, { baseOffset: offset(2 ** 40), leaderEpoch: leaderEpoch(9) });
     const header = readBatchHeader(stamped, 5);
@@ -38,7 +38,7 @@ describe('a head', () => {
     expect(header.kind === 'batch' && crcMatches(stamped, header)).toBe(true);
   });
 
-  it('refuses offsets and timestamps beyond 2^53 - 1 instead of rounding them', () => {
+  it('is rejected if an offset or timestamp exceeds 2^53 - 1', () => {
     const atLimit = Buffer.from(batch);
     atLimit.writeBigInt64BE(2n ** 53n - 1n - BigInt(records.length), layout.baseOffset);
     expect(readBatchHeader(atLimit, 0).kind).toBe('batch');
@@ -57,7 +57,7 @@ describe('a head', () => {
     }
   });
 
-  it('accepts the gaps that compaction leaves, and refuses more records than offsets', () => {
+  it('may declare fewer records than offsets, but not more', () => {
     const withCount = (count: number): Buffer => {
       const changed = Buffer.from(batch);
       changed.writeInt32BE(count, layout.recordCount);
@@ -69,32 +69,32 @@ describe('a head', () => {
     expect(readBatchHeader(withCount(-1), 0).kind).toBe('error');
   });
 
-  it('refuses a count of records that its bytes cannot hold', () => {
-    const lying = Buffer.from(batch);
-    lying.writeInt32BE(1_000_000, layout.recordCount);
-    lying.writeInt32BE(999_999, layout.lastOffsetDelta);
-    expect(readBatchHeader(lying, 0)).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });
+  it('is rejected if its record count cannot fit in the batch', () => {
+    const forged = Buffer.from(batch);
+    forged.writeInt32BE(1_000_000, layout.recordCount);
+    forged.writeInt32BE(999_999, layout.lastOffsetDelta);
+    expect(readBatchHeader(forged, 0)).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });
   });
 });
 
-describe('batches back to back', () => {
+describe('nextBatch', () => {
   const second = encode(records.slice(0, 3));
   const both = Buffer.concat([batch, second]);
 
-  it('are found one after the other', () => {
+  it('iterates over consecutive batches', () => {
     expect(nextBatch(both, 0)).toMatchObject({ kind: 'batch', at: 0 });
     expect(nextBatch(both, batch.length)).toMatchObject({ kind: 'batch', recordCount: 3 });
     expect(nextBatch(both, both.length)).toEqual({ kind: 'end' });
   });
 
-  it('end in a tear wherever the last one is cut', () => {
-    for (let cut = batch.length + 1; cut < both.length; cut++) {
-      expect(nextBatch(both.subarray(0, cut), batch.length).kind).toBe('torn');
-      expect(nextBatch(both, batch.length, cut).kind).toBe('torn');
+  it('reports a torn batch wherever the bytes end early', () => {
+    for (let end = batch.length + 1; end < both.length; end++) {
+      expect(nextBatch(both.subarray(0, end), batch.length).kind).toBe('torn');
+      expect(nextBatch(both, batch.length, end).kind).toBe('torn');
     }
   });
 
-  it('are damaged, not torn, where a byte has changed', () => {
+  it('reports a changed byte as damage, not as a torn batch', () => {
     for (const at of [layout.magic, layout.crc, layout.attributes, batch.length - 1]) {
       const damaged = Buffer.from(both);
       damaged.writeUInt8((damaged.readUInt8(at) + 1) & 0xff, at);
@@ -102,7 +102,7 @@ describe('batches back to back', () => {
     }
   });
 
-  it('are damaged where the length is impossible', () => {
+  it('reports an impossible length as damage', () => {
     for (const length of [0, 48, -1, 2 ** 31 - 1]) {
       const damaged = Buffer.from(both);
       damaged.writeInt32BE(length, layout.batchLength);

@@ -10,6 +10,7 @@ import {
   isCompressionLoaded,
   loadCompression,
 } from '../../../proto/records/compression/codecs.ts';
+import { loadSnappy } from '../../../proto/records/compression/snappy.ts';
 import { loadZstd } from '../../../proto/records/compression/zstd.ts';
 import { type CompressionName, compressionId } from '../../../proto/records/compression-id.ts';
 import { decode } from './records.ts';
@@ -17,7 +18,7 @@ import { decode } from './records.ts';
 const names = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 const MiB = 1024 * 1024;
 
-/** What the command line tools make of 3,000 times `a` and five lines, in the forms they know. */
+/** The input from which the zstd and lz4 command-line tools made the frames below. */
 const golden = `${'a'.repeat(3000)}${[1, 2, 3, 4, 5]
   .map((line) => `line ${line} of the golden text, line ${line}\n`)
   .join('')}`;
@@ -53,7 +54,7 @@ beforeAll(async () => {
   for (const name of names) await loadCompression(name);
 });
 
-/** Compares as bytes: a matcher that walks megabytes one by one takes minutes. */
+/** Vitest's deep equality would take minutes on megabytes. */
 function expectBytes(actual: unknown, expected: Buffer): void {
   expect(Buffer.isBuffer(actual) ? actual.equals(expected) : actual).toBe(true);
 }
@@ -64,22 +65,22 @@ function compressed(name: CompressionName, bytes: Buffer): Buffer {
   return codec?.compress(bytes) ?? Buffer.alloc(0);
 }
 
-describe.each(names)('%s', (name) => {
+describe.each(names)('%s codec', (name) => {
   const id = compressionId(name);
 
-  it('gives back what went in, empty and large', () => {
+  it('round-trips empty and large inputs', () => {
     for (const length of [0, 1, 70_000, 5 * MiB]) {
       const bytes = Buffer.alloc(length, 'highwater ');
       expectBytes(decompress(id, compressed(name, bytes)), bytes);
     }
   });
 
-  it('takes everything up to the largest batch, however well it compresses', () => {
+  it('accepts up to the maximum batch size at any compression ratio', () => {
     const bytes = Buffer.alloc(limits.maxBatchBytes);
     expectBytes(decompress(id, compressed(name, bytes)), bytes);
   });
 
-  it('refuses a bomb before it goes off', () => {
+  it('rejects a decompression bomb without allocating its output', () => {
     const bomb = compressed(name, Buffer.alloc(decompressionLimit(8 * MiB) + 1));
     const before = process.memoryUsage();
     expect(decompress(id, bomb)).toMatchObject({ kind: 'error', code: 'RECORD_TOO_LARGE' });
@@ -89,45 +90,72 @@ describe.each(names)('%s', (name) => {
     );
   });
 
-  it('refuses a frame cut anywhere, and noise', () => {
+  it('rejects truncated frames and garbage', () => {
     const frame = compressed(name, Buffer.from(golden));
-    for (let cut = 0; cut < frame.length; cut++) {
-      expect(Buffer.isBuffer(decompress(id, frame.subarray(0, cut)))).toBe(false);
+    for (let truncated = 0; truncated < frame.length; truncated++) {
+      expect(Buffer.isBuffer(decompress(id, frame.subarray(0, truncated)))).toBe(false);
     }
     expect(decompress(id, Buffer.alloc(100, 0xa5))).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 });
 
-it('the bound is a whole batch, then the ratio, then the bytes', () => {
-  expect(decompressionLimit(1)).toBe(limits.maxBatchBytes);
-  expect(decompressionLimit(20_000)).toBe(20_000 * limits.maxDecompressionRatio);
-  expect(decompressionLimit(MiB)).toBe(limits.maxDecompressedBytes);
+describe('compression', () => {
+  it('allows one full batch, then limits the ratio, then the absolute size', () => {
+    expect(decompressionLimit(1)).toBe(limits.maxBatchBytes);
+    expect(decompressionLimit(20_000)).toBe(20_000 * limits.maxDecompressionRatio);
+    expect(decompressionLimit(MiB)).toBe(limits.maxDecompressedBytes);
+  });
+
+  it.each(goldenFrames)('reads a frame from the command-line tool: %s (%s)', (_what, name, hex) => {
+    expect(decompress(compressionId(name), Buffer.from(hex, 'hex'))).toEqual(Buffer.from(golden));
+  });
+
+  it('is skipped when it does not shrink the records', () => {
+    const builder = new BatchBuilder({ maxBytes: 1000 });
+    builder.append(1, null, Buffer.from('7f3a', 'hex'));
+    const codec = findCodec(1);
+    const batch = builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec });
+    expect(batch.readInt16BE(layout.attributes)).toBe(0);
+    expect(decode(batch)).toHaveLength(1);
+  });
+
+  it('does not decompress a compressed record value', () => {
+    const inner = gzipSync(Buffer.alloc(1000));
+    const builder = new BatchBuilder({ maxBytes: 10_000 });
+    builder.append(1, null, Buffer.concat([inner, Buffer.alloc(2000)]));
+    const codec = findCodec(1);
+    const read = decode(
+      builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec }),
+    );
+    expect(read).toMatchObject([{ value: Buffer.concat([inner, Buffer.alloc(2000)]) }]);
+  });
+
+  it('always has none and gzip loaded', () => {
+    expect(isCompressionLoaded(0)).toBe(true);
+    expect(isCompressionLoaded(1)).toBe(true);
+  });
 });
 
-it.each(goldenFrames)('reads a frame of the command line tool, %s (%s)', (_what, name, hex) => {
-  expect(decompress(compressionId(name), Buffer.from(hex, 'hex'))).toEqual(Buffer.from(golden));
-});
-
-describe('lz4', () => {
-  it('refuses blocks that depend on each other, as Kafka does', () => {
+describe('lz4 frames', () => {
+  it('are rejected if their blocks are dependent, as in Kafka', () => {
     const frame = compressed('lz4', Buffer.from(golden));
     frame.writeUInt8(frame.readUInt8(4) & ~0x20, 4);
     expect(decompress(3, frame)).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 
-  it('measures small blocks of a large block size exactly', () => {
-    // 20 blocks of up to 4 MiB that hold a byte each: 80 MiB at most, 20 bytes in truth.
-    const head = Buffer.from('04224d186070', 'hex');
+  it('are measured exactly when small blocks declare a large block size', () => {
+    // Twenty one-byte blocks with a 4 MiB block size: the upper bound is 80 MiB.
+    const header = Buffer.from('04224d186070', 'hex');
     const blocks = Buffer.concat(
       Array.from({ length: 20 }, () => Buffer.from('020000001061', 'hex')),
     );
-    const frame = Buffer.concat([head, Buffer.from('73', 'hex'), blocks, Buffer.alloc(4)]);
+    const frame = Buffer.concat([header, Buffer.from('73', 'hex'), blocks, Buffer.alloc(4)]);
     expect(decompress(3, frame)).toEqual(Buffer.alloc(20, 'a'));
   });
 });
 
-describe('snappy', () => {
-  it('reads the framing of the Java library', () => {
+describe('snappy frames', () => {
+  it('are read in the xerial format of the Java library', () => {
     const parts = [Buffer.alloc(40_000, 'abc'), Buffer.alloc(10, 'z')];
     const blocks = parts.flatMap((part) => {
       const block = compressed('snappy', part);
@@ -135,32 +163,40 @@ describe('snappy', () => {
       length.writeUInt32BE(block.length);
       return [length, block];
     });
-    const head = Buffer.from('82534e41505059000000000100000001', 'hex');
-    expect(decompress(2, Buffer.concat([head, ...blocks]))).toEqual(Buffer.concat(parts));
-    const cut = Buffer.concat([head, ...blocks]).subarray(0, -1);
-    expect(decompress(2, cut)).toMatchObject({ code: 'CORRUPT_BATCH' });
+    const header = Buffer.from('82534e41505059000000000100000001', 'hex');
+    expect(decompress(2, Buffer.concat([header, ...blocks]))).toEqual(Buffer.concat(parts));
+    const truncated = Buffer.concat([header, ...blocks]).subarray(0, -1);
+    expect(decompress(2, truncated)).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 
-  it('refuses a block that states 4 GiB', () => {
-    const lie = Buffer.from('ffffffff0f00', 'hex');
-    expect(decompress(2, lie)).toMatchObject({ code: 'RECORD_TOO_LARGE' });
+  it('are rejected if a block declares 4 GiB', () => {
+    const forged = Buffer.from('ffffffff0f00', 'hex');
+    expect(decompress(2, forged)).toMatchObject({ code: 'RECORD_TOO_LARGE' });
+  });
+
+  it('are rejected if they have too many blocks', async () => {
+    const codec = await loadSnappy();
+    const framed = (blocks: number): Buffer =>
+      Buffer.from(`82534e41505059000000000100000001${'00000003010061'.repeat(blocks)}`, 'hex');
+    expect(codec.decompress(framed(2_048), 1e6)).toEqual(Buffer.alloc(2_048, 'a'));
+    expect(codec.decompress(framed(100_000), 1e6)).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 });
 
 describe('zstd', () => {
-  it('works for all who load it, however often and at the same time', async () => {
+  it('works after repeated and concurrent loading', async () => {
     const bytes = Buffer.alloc(50_000, 'ab');
     for (let round = 0; round < 5; round++)
       for (const codec of await Promise.all([loadZstd(), loadZstd()]))
         expect(codec.decompress(codec.compress(bytes), bytes.length)).toEqual(bytes);
   });
 
-  it('refuses a stated size beyond the bound without setting memory aside', () => {
+  it('rejects a declared size above the limit', () => {
     const frame = Buffer.from('28b52ffda000000040010000', 'hex');
     expect(decompress(4, frame)).toMatchObject({ code: 'RECORD_TOO_LARGE' });
   });
 
-  it('refuses repeated bytes beyond the bound in a frame that states no size', () => {
+  it('rejects run-length blocks above the limit when the frame declares no size', () => {
     const repeat = Buffer.alloc(3);
     repeat.writeUIntLE((128 * 1024 * 8) | 2, 0, 3);
     const block = Buffer.concat([repeat, Buffer.from('a')]);
@@ -169,27 +205,4 @@ describe('zstd', () => {
     const frame = Buffer.concat([Buffer.from('28b52ffd0058', 'hex'), blocks]);
     expect(decompress(4, frame)).toMatchObject({ code: 'RECORD_TOO_LARGE' });
   });
-});
-
-it('records that do not shrink stay as they are', () => {
-  const builder = new BatchBuilder({ maxBytes: 1000 });
-  builder.append(1, null, Buffer.from('7f3a', 'hex'));
-  const codec = findCodec(1);
-  const batch = builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec });
-  expect(batch.readInt16BE(layout.attributes)).toBe(0);
-  expect(decode(batch)).toHaveLength(1);
-});
-
-it('a nested batch is only bytes: nothing is decompressed twice', () => {
-  const inner = gzipSync(Buffer.alloc(1000));
-  const builder = new BatchBuilder({ maxBytes: 10_000 });
-  builder.append(1, null, Buffer.concat([inner, Buffer.alloc(2000)]));
-  const codec = findCodec(1);
-  const read = decode(builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec }));
-  expect(read).toMatchObject([{ value: Buffer.concat([inner, Buffer.alloc(2000)]) }]);
-});
-
-it('none and gzip are always there', () => {
-  expect(isCompressionLoaded(0)).toBe(true);
-  expect(isCompressionLoaded(1)).toBe(true);
 });

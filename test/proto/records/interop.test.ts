@@ -19,8 +19,8 @@ const kafkajs = loadKafkajs();
 let platformatic: PlatformaticCodec;
 const records = sampleRecords();
 /**
- * @platformatic/kafka 1.35.0 writes a timestamp delta beyond 32 bits with the wrong sign (it reads one
- * rightly), so what it writes is checked on the records without one.
+ * @platformatic/kafka 1.35.0 encodes a timestamp delta beyond 32 bits with the wrong sign, so the
+ * tests of its encoder leave that record out.
  */
 const recent = records.filter((record) => record.value?.length !== 9000);
 /** kafkajs and @platformatic/kafka write epoch 0 and sequence 0 beside producer id -1. */
@@ -31,7 +31,7 @@ beforeAll(async () => {
   for (const name of compressionNames) await loadCompression(name);
 });
 
-describe('without compression', () => {
+describe('uncompressed batch interoperability', () => {
   it('writes the same bytes as kafkajs', async () => {
     expect(encode(records, peerSeal).equals(await encodeWithKafkajs(kafkajs, records))).toBe(true);
   });
@@ -50,7 +50,7 @@ describe('without compression', () => {
     expect(decodeWithPlatformatic(platformatic, encode(records)).records).toEqual(records);
   });
 
-  it('reads kafkajs and @platformatic/kafka', async () => {
+  it('reads batches from kafkajs and @platformatic/kafka', async () => {
     expect(decode(await encodeWithKafkajs(kafkajs, records))).toEqual(records);
     expect(decode(encodeWithPlatformatic(platformatic, recent))).toEqual(recent);
   });
@@ -60,25 +60,25 @@ describe('without compression', () => {
 const hasPeer = (name: string): boolean =>
   name !== 'zstd' || 'zstdCompressSync' in process.getBuiltinModule('node:zlib');
 
-describe.each(['gzip', 'snappy', 'lz4', 'zstd'] as const)('compressed with %s', (name) => {
+describe.each(['gzip', 'snappy', 'lz4', 'zstd'] as const)('%s batch interoperability', (name) => {
   const ours = (): Buffer => {
     const codec = findCodec(compressionId(name));
     return encode(records, codec === undefined ? peerSeal : { ...peerSeal, codec });
   };
 
-  it('names the codec, shrinks and reads back', () => {
+  it('sets the codec attribute, shrinks the batch and round-trips', () => {
     const bytes = ours();
     expect(bytes.readInt16BE(layout.attributes)).toBe(compressionId(name));
     expect(bytes.length).toBeLessThan(encode(records).length);
     expect(decode(bytes)).toEqual(records);
   });
 
-  it.runIf(hasPeer(name))('is read by @platformatic/kafka, and reads it', () => {
+  it.runIf(hasPeer(name))('works in both directions with @platformatic/kafka', () => {
     expect(decodeWithPlatformatic(platformatic, ours()).records).toEqual(records);
     expect(decode(encodeWithPlatformatic(platformatic, recent, name))).toEqual(recent);
   });
 
-  it.runIf(name === 'gzip')('is read by kafkajs, and reads it', async () => {
+  it.runIf(name === 'gzip')('works in both directions with kafkajs', async () => {
     expect((await decodeWithKafkajs(kafkajs, ours())).records).toEqual(records);
     expect(decode(await encodeWithKafkajs(kafkajs, records, 1))).toEqual(records);
   });

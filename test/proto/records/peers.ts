@@ -1,6 +1,4 @@
-/**
- * What two Kafka clients write and read, in one form.
- */
+/** Adapts the batch codecs of kafkajs and @platformatic/kafka to one record type. */
 import type { KafkajsCodec, PlatformaticCodec } from '../../../bench/codec/peer-codecs.ts';
 
 export interface PeerRecord {
@@ -10,13 +8,11 @@ export interface PeerRecord {
   readonly headers: Readonly<Record<string, Buffer>>;
 }
 
-/** What a peer read from a batch. */
-export interface PeerReading {
+export interface PeerBatch {
   readonly firstOffset: bigint;
   readonly records: readonly PeerRecord[];
 }
 
-/** A batch as @platformatic/kafka writes it. */
 export function encodeWithPlatformatic(
   codec: PlatformaticCodec,
   records: readonly PeerRecord[],
@@ -33,8 +29,7 @@ export function encodeWithPlatformatic(
   return codec.createRecordsBatch(messages, { compression, partitionLeaderEpoch: -1 }).buffer;
 }
 
-/** What @platformatic/kafka reads from a batch. */
-export function decodeWithPlatformatic(codec: PlatformaticCodec, bytes: Buffer): PeerReading {
+export function decodeWithPlatformatic(codec: PlatformaticCodec, bytes: Buffer): PeerBatch {
   const batch = codec.readRecordsBatch(codec.Reader.from(bytes));
   const records = batch.records.map((record) => ({
     timestamp: Number(batch.firstTimestamp + record.timestampDelta),
@@ -45,7 +40,7 @@ export function decodeWithPlatformatic(codec: PlatformaticCodec, bytes: Buffer):
   return { firstOffset: batch.firstOffset, records };
 }
 
-/** A batch as kafkajs writes it; `compression` is Kafka's codec number. */
+/** `compression` is Kafka's codec ID. */
 export async function encodeWithKafkajs(
   codec: KafkajsCodec,
   records: readonly PeerRecord[],
@@ -72,8 +67,7 @@ export async function encodeWithKafkajs(
   return batch.buffer;
 }
 
-/** What kafkajs reads from a batch. */
-export async function decodeWithKafkajs(codec: KafkajsCodec, bytes: Buffer): Promise<PeerReading> {
+export async function decodeWithKafkajs(codec: KafkajsCodec, bytes: Buffer): Promise<PeerBatch> {
   const batch = await codec.decodeBatch(new codec.Decoder(bytes));
   const records = batch.records.map((record) => ({
     timestamp: Number(record.timestamp),

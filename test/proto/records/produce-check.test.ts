@@ -7,23 +7,7 @@ import { encode, sampleRecords } from './records.ts';
 
 const nowMs = 1_800_000_000_000;
 const records = sampleRecords().slice(0, 5);
-const good = encode(records, { producerId: 7, producerEpoch: 0, baseSequence: 0 });
-
-/** A copy with a change, and the checksum put right, so that the change itself is what is judged. */
-function changed(change: (batch: Buffer) => void): Buffer {
-  const batch = Buffer.from(good);
-  change(batch);
-  batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
-  return batch;
-}
-
-function check(batch: Buffer, batchBytesMax = 1_048_576): unknown {
-  return checkProducedBatch(
-    batch,
-    { at: 0, end: batch.length },
-    { maxBatchBytes: batchBytesMax, nowMs },
-  );
-}
+const validBatch = encode(records, { producerId: 7, producerEpoch: 0, baseSequence: 0 });
 
 const attributes =
   (bits: number) =>
@@ -41,10 +25,26 @@ const int64 =
     batch.writeBigInt64BE(value, at);
   };
 
-describe('a produced batch', () => {
-  it('is taken where it lies among other bytes', () => {
-    const frame = Buffer.concat([Buffer.alloc(9, 0xff), good, Buffer.alloc(9, 0xff)]);
-    const span = { at: 9, end: 9 + good.length };
+/** Returns a modified copy with a recomputed checksum. */
+function modify(change: (batch: Buffer) => void): Buffer {
+  const batch = Buffer.from(validBatch);
+  change(batch);
+  batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
+  return batch;
+}
+
+function check(batch: Buffer, maxBatchBytes = 1_048_576): unknown {
+  return checkProducedBatch(
+    batch,
+    { at: 0, end: batch.length },
+    { maxBatchBytes: maxBatchBytes, nowMs },
+  );
+}
+
+describe('checkProducedBatch', () => {
+  it('accepts a batch in the middle of a larger buffer', () => {
+    const frame = Buffer.concat([Buffer.alloc(9, 0xff), validBatch, Buffer.alloc(9, 0xff)]);
+    const span = { at: 9, end: 9 + validBatch.length };
     expect(checkProducedBatch(frame, span, { maxBatchBytes: 1_000_000, nowMs })).toMatchObject({
       kind: 'batch',
       at: 9,
@@ -52,21 +52,25 @@ describe('a produced batch', () => {
     });
   });
 
-  it('is taken whatever base offset and leader epoch a client wrote', () => {
-    expect(check(changed(int64(layout.baseOffset, 99n)))).toMatchObject({ kind: 'batch' });
-    expect(check(changed(int32(layout.leaderEpoch, 12)))).toMatchObject({ kind: 'batch' });
+  it('ignores the base offset and leader epoch sent by the client', () => {
+    expect(check(modify(int64(layout.baseOffset, 99n)))).toMatchObject({ kind: 'batch' });
+    expect(check(modify(int32(layout.leaderEpoch, 12)))).toMatchObject({ kind: 'batch' });
   });
 
-  it('is taken with the fields that Kafka clients write beside producer id -1', () => {
+  it('ignores the epoch and sequence when the producer ID is -1', () => {
     const seal = { producerId: -1, producerEpoch: 0, baseSequence: 0 };
     expect(check(encode(records, seal))).toMatchObject({ kind: 'batch' });
     expect(check(encode(records))).toMatchObject({ kind: 'batch' });
   });
 
   it.each([
-    ['another magic', (batch: Buffer) => batch.writeUInt8(1, layout.magic), 'CORRUPT_BATCH'],
+    [
+      'an unsupported magic byte',
+      (batch: Buffer) => batch.writeUInt8(1, layout.magic),
+      'CORRUPT_BATCH',
+    ],
     ['a length too short', int32(layout.batchLength, 49), 'CORRUPT_BATCH'],
-    ['a length too long', int32(layout.batchLength, good.length), 'CORRUPT_BATCH'],
+    ['a length too long', int32(layout.batchLength, validBatch.length), 'CORRUPT_BATCH'],
     ['no records', int32(layout.recordCount, 0), 'INVALID_RECORD'],
     ['fewer records than offsets', int32(layout.recordCount, 4), 'INVALID_RECORD'],
     ['more records than offsets', int32(layout.recordCount, 6), 'CORRUPT_BATCH'],
@@ -90,44 +94,51 @@ describe('a produced batch', () => {
       int64(layout.maxTimestamp, BigInt(nowMs) + 3_600_001n),
       'INVALID_TIMESTAMP',
     ],
-    // Reads by time would pass over its records, and retention delete them at once.
-    ['a largest time that was left at 0', int64(layout.maxTimestamp, 0n), 'INVALID_TIMESTAMP'],
-    ['a largest time that was left at -1', int64(layout.maxTimestamp, -1n), 'INVALID_TIMESTAMP'],
-    ['a time that no number holds', int64(layout.maxTimestamp, 2n ** 60n), 'INVALID_TIMESTAMP'],
-  ])('is refused with %s', (_what, change, code) => {
-    expect(check(changed(change))).toMatchObject({ kind: 'error', code });
+    // Timestamp lookups would skip these records, and retention would delete them at once.
+    ['a max timestamp left at 0', int64(layout.maxTimestamp, 0n), 'INVALID_TIMESTAMP'],
+    ['a max timestamp left at -1', int64(layout.maxTimestamp, -1n), 'INVALID_TIMESTAMP'],
+    ['a timestamp above 2^53', int64(layout.maxTimestamp, 2n ** 60n), 'INVALID_TIMESTAMP'],
+  ])('rejects a batch with %s', (_what, change, code) => {
+    expect(check(modify(change))).toMatchObject({ kind: 'error', code });
   });
 
-  it('is refused with more compressed records than a reader would unpack: they use up offsets', () => {
+  it('rejects a compressed batch that claims more records than could be decompressed', () => {
     const claiming = (count: number): Buffer =>
-      changed((batch) => {
+      modify((batch) => {
         attributes(1)(batch);
         int32(layout.recordCount, count)(batch);
         int32(layout.lastOffsetDelta, count - 1)(batch);
       });
-    const most = Math.floor(limits.maxBatchBytes / minRecordBytes);
-    expect(check(claiming(most))).toMatchObject({ kind: 'batch' });
-    for (const count of [most + 1, 2 ** 31 - 1])
+    const maxCount = Math.floor(limits.maxBatchBytes / minRecordBytes);
+    expect(check(claiming(maxCount))).toMatchObject({ kind: 'batch' });
+    for (const count of [maxCount + 1, 2 ** 31 - 1])
       expect(check(claiming(count))).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });
   });
 
-  it('is refused with a wrong checksum, one byte too many or too few', () => {
-    const flipped = Buffer.from(good);
+  it('rejects a wrong checksum, trailing bytes and missing bytes', () => {
+    const flipped = Buffer.from(validBatch);
     flipped.writeUInt8(flipped.readUInt8(flipped.length - 1) ^ 1, flipped.length - 1);
     expect(check(flipped)).toMatchObject({ code: 'CORRUPT_BATCH' });
-    expect(check(Buffer.concat([good, Buffer.alloc(1)]))).toMatchObject({ code: 'CORRUPT_BATCH' });
-    expect(check(good.subarray(0, good.length - 1))).toMatchObject({ code: 'CORRUPT_BATCH' });
-    expect(check(good.subarray(0, 5))).toMatchObject({ code: 'CORRUPT_BATCH' });
+    expect(check(Buffer.concat([validBatch, Buffer.alloc(1)]))).toMatchObject({
+      code: 'CORRUPT_BATCH',
+    });
+    expect(check(validBatch.subarray(0, validBatch.length - 1))).toMatchObject({
+      code: 'CORRUPT_BATCH',
+    });
+    expect(check(validBatch.subarray(0, 5))).toMatchObject({ code: 'CORRUPT_BATCH' });
     expect(check(Buffer.alloc(0))).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 
-  it('is refused above the size that the topic takes', () => {
-    expect(check(good, good.length)).toMatchObject({ kind: 'batch' });
-    expect(check(good, good.length - 1)).toMatchObject({ kind: 'error', code: 'RECORD_TOO_LARGE' });
+  it("rejects a batch above the topic's size limit", () => {
+    expect(check(validBatch, validBatch.length)).toMatchObject({ kind: 'batch' });
+    expect(check(validBatch, validBatch.length - 1)).toMatchObject({
+      kind: 'error',
+      code: 'RECORD_TOO_LARGE',
+    });
   });
 
-  it('may carry sequences that wrap at 2^31 - 1', () => {
-    expect(check(changed(int32(layout.baseSequence, 2 ** 31 - 1)))).toMatchObject({
+  it('accepts sequences that wrap at 2^31 - 1', () => {
+    expect(check(modify(int32(layout.baseSequence, 2 ** 31 - 1)))).toMatchObject({
       kind: 'batch',
     });
   });

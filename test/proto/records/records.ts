@@ -1,4 +1,4 @@
-/** Records for the codec tests, and ours both ways on them. */
+/** Sample records, and helpers that encode and decode them with Highwater's codec. */
 import { expect } from 'vitest';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { type BatchError, batchError } from '../../../proto/records/batch-error.ts';
@@ -6,7 +6,7 @@ import { nextBatch } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { PeerRecord } from './peers.ts';
 
-/** Records with every shape that the format knows: nulls, empties, headers, times out of order. */
+/** Covers null and empty fields, headers, and out-of-order timestamps. */
 export function sampleRecords(): PeerRecord[] {
   const at = 1_700_000_000_000;
   return [
@@ -35,7 +35,6 @@ export function sampleRecords(): PeerRecord[] {
   ];
 }
 
-/** A batch as ours writes it. */
 export function encode(records: readonly PeerRecord[], seal: BatchSeal = unsequenced): Buffer {
   const builder = new BatchBuilder({ maxBytes: 8_000_000, expectedBytes: 256 });
   for (const record of records) {
@@ -44,7 +43,6 @@ export function encode(records: readonly PeerRecord[], seal: BatchSeal = unseque
   return builder.seal(seal);
 }
 
-/** What ours reads from a batch, or why it does not. */
 export function decode(bytes: Buffer): PeerRecord[] | BatchError {
   const header = nextBatch(bytes, 0);
   if (header.kind === 'damaged') return header.error;

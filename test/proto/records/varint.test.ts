@@ -22,8 +22,8 @@ function reference(value: number): Buffer {
   return Buffer.from([...bytes, Number(zigzag)]);
 }
 
-describe('varints', () => {
-  it('are written as the format defines, and read back', () => {
+describe('varint encoding', () => {
+  it('matches the reference encoding and round-trips 32-bit values', () => {
     fc.assert(
       fc.property(int32, (value) => {
         const bytes = Buffer.alloc(5);
@@ -37,7 +37,7 @@ describe('varints', () => {
     );
   });
 
-  it('of 64 bits too, exact up to 2^53 - 1', () => {
+  it('matches the reference encoding and round-trips safe 64-bit values', () => {
     fc.assert(
       fc.property(safe, (value) => {
         const bytes = Buffer.alloc(10);
@@ -51,16 +51,16 @@ describe('varints', () => {
   });
 
   it.each([
-    ['a cut one', '80', 'varint'],
+    ['a truncated varint', '80', 'varint'],
     ['six bytes', '808080808001', 'varint'],
     ['more than 32 bits', 'ffffffff1f', 'varint'],
-    ['needless bytes', '8000', 'varint'],
-    ['needless bytes of 64 bits', '818000', 'varlong'],
+    ['a non-minimal varint', '8000', 'varint'],
+    ['a non-minimal varlong', '818000', 'varlong'],
     ['eleven bytes', '8080808080808080808001', 'varlong'],
     ['beyond 2^53 - 1', 'feffffffffffffff7f', 'varlong'],
     ['2^63 - 1', 'feffffffffffffffff01', 'varlong'],
-    ['a cut one of 64 bits', 'ffff', 'varlong'],
-  ] as const)('are refused: %s', (_what, hex, form) => {
+    ['a truncated varlong', 'ffff', 'varlong'],
+  ] as const)('rejects invalid input: %s', (_what, hex, form) => {
     const reader = new ByteReader(Buffer.from(hex, 'hex'), 0, hex.length / 2);
     expect(reader[form]()).toBe(0);
     expect(reader.error).toBeTypeOf('string');
@@ -68,21 +68,23 @@ describe('varints', () => {
   });
 });
 
-it('64-bit fields are exact or refused', () => {
-  fc.assert(
-    fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
-      const bytes = Buffer.alloc(8);
-      bytes.writeBigInt64BE(value);
-      const isSafe = Number.isSafeInteger(Number(value)) && BigInt(Number(value)) === value;
-      expect(readInt64(bytes, 0)).toBe(isSafe ? Number(value) : undefined);
-    }),
-  );
-  fc.assert(
-    fc.property(safe, (value) => {
-      const bytes = Buffer.alloc(8);
-      writeInt64(bytes, value, 0);
-      expect(bytes.readBigInt64BE()).toBe(BigInt(value));
-      expect(readInt64(bytes, 0)).toBe(value);
-    }),
-  );
+describe('int64 fields', () => {
+  it('round-trip safe integers and reject all others', () => {
+    fc.assert(
+      fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
+        const bytes = Buffer.alloc(8);
+        bytes.writeBigInt64BE(value);
+        const isSafe = Number.isSafeInteger(Number(value)) && BigInt(Number(value)) === value;
+        expect(readInt64(bytes, 0)).toBe(isSafe ? Number(value) : undefined);
+      }),
+    );
+    fc.assert(
+      fc.property(safe, (value) => {
+        const bytes = Buffer.alloc(8);
+        writeInt64(bytes, value, 0);
+        expect(bytes.readBigInt64BE()).toBe(BigInt(value));
+        expect(readInt64(bytes, 0)).toBe(value);
+      }),
+    );
+  });
 });

@@ -1,4 +1,4 @@
-/** Batches of real records with keys, as a leader stamps them. */
+/** Builds and decodes batches of real, keyed records. */
 import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import {
@@ -9,58 +9,56 @@ import {
 import { readBatchHeader, stampBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 
-/** Key, value (null: the mark of a deleted key), timestamp. */
+/** A null value makes it a tombstone. */
 export interface KeyedRecord {
   readonly key: string | null;
   readonly value: string | null;
   readonly timestamp?: number;
 }
 
-export interface KeyedWish {
+export interface KeyedBatchOptions {
   readonly baseOffset: number;
   readonly epoch?: number;
   readonly seal?: Partial<BatchSeal>;
 }
 
-export function keyedBatch(wish: KeyedWish, records: readonly KeyedRecord[]): Buffer {
+export function keyedBatch(options: KeyedBatchOptions, records: readonly KeyedRecord[]): Buffer {
   const builder = new BatchBuilder({ maxBytes: limits.maxDecompressedBytes, expectedBytes: 256 });
   for (const { key, value, timestamp } of records) {
     builder.append(timestamp ?? 1, key, value, { trace: 'x' });
   }
-  const bytes = builder.seal({ ...unsequenced, ...wish.seal });
+  const bytes = builder.seal({ ...unsequenced, ...options.seal });
   stampBatch(bytes, 0, {
-    baseOffset: offset(wish.baseOffset),
-    leaderEpoch: leaderEpoch(wish.epoch ?? 0),
+    baseOffset: offset(options.baseOffset),
+    leaderEpoch: leaderEpoch(options.epoch ?? 0),
   });
   return bytes;
 }
 
-/** One record as it was read back. */
-export interface FoundRecord {
+export interface DecodedRecord {
   readonly offset: number;
   readonly key: string | null;
   readonly value: string | null;
   readonly timestamp: number;
 }
 
-/** One batch as it was read back. */
-export interface FoundBatch {
+export interface DecodedBatch {
   readonly baseOffset: number;
   readonly lastOffset: number;
   readonly producerId: number;
   readonly baseSequence: number;
-  readonly records: readonly FoundRecord[];
+  readonly records: readonly DecodedRecord[];
 }
 
-/** Whole batches back to back, their records decoded. */
-export function decodeBatches(bytes: Buffer): FoundBatch[] {
-  const found: FoundBatch[] = [];
+/** Decodes consecutive batches and their records. */
+export function decodeBatches(bytes: Buffer): DecodedBatch[] {
+  const found: DecodedBatch[] = [];
   for (let at = 0; at < bytes.length; ) {
     const header = readBatchHeader(bytes, at);
     if (header.kind !== 'batch') throw new Error(`no batch at ${at}`);
     const cursor = openBatch(bytes, header);
     if ('kind' in cursor) throw new Error(cursor.reason);
-    const records: FoundRecord[] = [];
+    const records: DecodedRecord[] = [];
     while (cursor.next()) {
       const key = cursor.key()?.toString() ?? null;
       const value = cursor.value()?.toString() ?? null;

@@ -1,0 +1,91 @@
+import { describe, expect, it } from 'vitest';
+import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
+import { buildOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
+import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
+import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
+import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
+import type { Clock } from '../../../../proto/runtime/clock.ts';
+import { writeAll } from '../../../../proto/runtime/file-system.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
+import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
+import { decodeBatches, keyedBatch } from './keyed-batches.ts';
+
+/** 3,000 keys, then tombstones for the first 500, so the batch is rewritten with a horizon. */
+const records = Array.from({ length: 3_500 }, (_, at) => ({
+  key: `k${at % 3_000}`,
+  value: at < 3_000 ? 'v' : null,
+}));
+
+/** Builds the offset map with a clock on which every time slice expires at once. */
+async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
+  const handles = new HandlePool(new MemoryDisk().mount(), 10);
+  const batch = keyedBatch({ baseOffset: 0 }, records);
+  await writeAll((await handles.lease('/0.log', 'create')).handle, [batch], 0);
+  let clockReads = 0;
+  const clock: Clock = {
+    ...nodeClock,
+    now: () => 100 * clockReads++,
+    after(ms, callback) {
+      return nodeClock.after(ms, () => {
+        onPause(throttle);
+        callback();
+      });
+    },
+  };
+  const throttle = new TokenBucket(clock, 1e9);
+  const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
+  const options = { handles, clock, throttle, loadCodecs: true };
+  const map = new OffsetMap(1e6);
+  const built = await buildOffsetMap(map, { segments: [segment], from: 0 }, options);
+  return { segment, options, map, built };
+}
+
+describe('scanThrottled', () => {
+  it('splits slow visits into time-limited steps and visits each batch once', async () => {
+    const handles = new HandlePool(new MemoryDisk().mount(), 10);
+    const batches = [0, 1, 2, 3, 4].map((baseOffset) =>
+      keyedBatch({ baseOffset }, [{ key: 'k', value: 'v' }]),
+    );
+    await writeAll((await handles.lease('/0.log', 'create')).handle, batches, 0);
+    const segment = { path: '/0.log', bytes: Buffer.concat(batches).length, baseOffset: 0 };
+    let nowMs = 0;
+    const clock = { ...nodeClock, now: () => nowMs };
+    const throttle = new TokenBucket(clock, 1e9);
+    const visited: number[] = [];
+    const steps: number[][] = [];
+    const afterStep = () => Promise.resolve(void steps.push(visited.splice(0)));
+    const options = { handles, clock, throttle, loadCodecs: true, afterStep };
+    const end = await scanThrottled(segment, options, ({ header }) => {
+      nowMs += 15;
+      visited.push(header.baseOffset);
+      return 'continue';
+    });
+    expect(end.kind).toBe('whole');
+    expect(steps).toEqual([[0, 1], [2, 3], [4]]);
+  });
+
+  it('pauses within a large batch while mapping, filtering and rewriting it', async () => {
+    let pauses = 0;
+    const { segment, options, map, built } = await buildMapSlowly(() => pauses++);
+    expect([built, pauses]).toEqual([{ kind: 'built', mapEnd: 3_500 }, 3]);
+    const times = { nowMs: 5, dropTombstonesBelow: 0, deleteRetentionMs: 1_000 };
+    const pass = { ...times, map, mapEnd: 3_500, remembered: new Set<number>(), stuckAt: -1 };
+    const emitted: Buffer[] = [];
+    const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
+    const end = await scanThrottled(segment, options, function* (batch) {
+      yield* filter.take(batch);
+      return 'continue' as const;
+    });
+    expect([end.kind, pauses]).toEqual(['whole', 9]);
+    expect(decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records)).toEqual(
+      records.map((record, offset) => ({ ...record, offset, timestamp: 1 })).slice(500),
+    );
+  });
+
+  it('reports the offset map as stopped when the throttle closes within a batch', async () => {
+    const { built, map } = await buildMapSlowly((throttle) => throttle.close());
+    expect(built).toEqual({ kind: 'stopped' });
+    expect(map.size).toBeLessThan(3_000);
+  });
+});

@@ -1,0 +1,157 @@
+/** A workload that calls every public gRPC method, including some calls that fail. */
+import { type Client, connect } from '../../client/index.ts';
+import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { offset, revision } from '../../proto/model/offset.ts';
+import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { leaderWithIsr } from '../support/cluster-view.ts';
+
+const topic = 'golden';
+const topicPartition = { topic, partition: 0 };
+const group = 'golden-group';
+const deadlineMs = 10_000;
+
+/** Voters are nodes 1 to 3; node 4 is a broker only. */
+export async function callEveryMethod(brokers: readonly string[]): Promise<void> {
+  const client = await connect({ brokers });
+  try {
+    await changeTopics(client);
+    await writeAndRead(client);
+    await useGroup(client);
+    const leader = await leaderWithIsr(client, topicPartition, 3);
+    await plainCalls(brokers[leader - 1] ?? '');
+    await administerCluster(client, leader);
+    for await (const event of client.admin.events()) void event;
+  } finally {
+    await client.close();
+  }
+}
+
+async function changeTopics({ admin }: Client): Promise<void> {
+  await admin.createTopic({ name: topic, partitions: 1, replicationFactor: 3 });
+  await admin.createTopic({ name: 'gone', partitions: 2, replicationFactor: 1 });
+  await admin.alterTopic(topic, { 'retention.ms': '-1' });
+  await admin.addPartitions('gone', 3);
+  await admin.deleteTopic('gone');
+  await expectRejection('INVALID_TOPIC', admin.createTopic({ name: 'no/name' }));
+  await expectRejection('UNKNOWN_TOPIC', admin.describeTopic('gone'));
+}
+
+async function writeAndRead(client: Client): Promise<void> {
+  const producer = client.producer();
+  for (const acks of ['none', 'leader', 'semi-sync', 'all'] as const)
+    for (let count = 0; count < 3; count++)
+      await producer.send(
+        { ...topicPartition, key: `key ${count}`, value: `${acks} ${count}`, headers: { acks } },
+        { acks },
+      );
+  const early = await producer.send({ ...topicPartition, value: 'early' }, { acks: 'leader' });
+  await early.reached('all');
+  await expectRejection(
+    'OFFSET_MISMATCH',
+    producer.sendBatch([{ ...topicPartition, value: 'no' }], { expectedOffset: 1n }),
+  );
+  await producer.close();
+  for (const from of ['earliest', { timestamp: 0 }, { last: 2 }] as const)
+    for await (const record of client.reader({ ...topicPartition, from, to: 'latest' }))
+      void record;
+  await client.admin.deleteRecords({ ...topicPartition, before: 2n });
+  await client.admin.describeTopic(topic);
+}
+
+async function useGroup(client: Client): Promise<void> {
+  const consumer = client.consumer({ group, topics: [topic], from: 'earliest' });
+  for await (const record of consumer) {
+    await consumer.commit(record);
+    break;
+  }
+  await client.groups.list();
+  await client.groups.describe(group);
+  await consumer.close();
+  await client.groups.reset(group, { topic, to: 'earliest' });
+  await client.groups.delete(group);
+}
+
+/** Calls the unary methods directly, as a client in another language would. */
+async function plainCalls(leader: string): Promise<void> {
+  const channel = new GrpcConnector({ clock: nodeClock }).connect(leader, 'golden');
+  try {
+    await plainWrite(channel);
+    const read = { topicId: noTopicId, topic, partition: partitionNumber(0), offset: offset(2) };
+    const bounds = { maxWaitMs: 100, minBytes: 1, maxBytes: 100_000 };
+    await channel.unary(
+      fetchService.fetch,
+      { partitions: [{ ...read, maxBytes: 10_000 }], ...bounds, level: 'linearizable' },
+      { deadlineMs },
+    );
+    await channel.unary(
+      metadataService.getMetadata,
+      { topics: [topic], minRevision: revision(1), linearizable: true },
+      { deadlineMs },
+    );
+  } finally {
+    await channel.close();
+  }
+}
+
+async function plainWrite(channel: RpcChannel): Promise<void> {
+  const record = {
+    key: Buffer.from('plain'),
+    value: Buffer.from('written by hand'),
+    headers: [{ key: 'some', value: Buffer.from('header') }],
+    timestamp: 1_700_000_000_000,
+  };
+  await channel.unary(
+    produceService.produce,
+    {
+      requestId: 7,
+      acks: 'all',
+      timeoutMs: 5_000,
+      partitions: [
+        {
+          topicId: noTopicId,
+          topic,
+          partition: partitionNumber(0),
+          batchBytes: 0,
+          records: [record],
+        },
+      ],
+      batches: [],
+    },
+    { deadlineMs },
+  );
+}
+
+/** Left empty, so that the topic is identified by name. */
+const noTopicId = '' as TopicId;
+
+async function administerCluster({ admin }: Client, leader: number): Promise<void> {
+  const [info] = (await admin.describeTopic(topic)).partitions;
+  const replicas = info?.replicas ?? [];
+  await admin.elect(topicPartition, { leader: otherThan(leader, replicas) });
+  await admin.drain(4);
+  await admin.drain(4, { undo: true });
+  await admin.reassign(topicPartition, replicas.toReversed());
+  const { controller = 1 } = await admin.describeCluster();
+  await admin.transferController(otherThan(controller, [1, 2, 3]));
+  await expectRejection('INVALID_VOTERS', admin.addVoter(4, { timeoutMs: 5_000 }));
+  await admin.finaliseFeatures();
+  await admin.remove(4);
+}
+
+function otherThan(excluded: number, nodes: readonly number[]): number {
+  return nodes.find((node) => node !== excluded) ?? excluded;
+}
+
+async function expectRejection(code: string, call: Promise<unknown>): Promise<void> {
+  const rejection = await call.then(
+    () => undefined,
+    (error: unknown) => error,
+  );
+  if ((rejection as { code?: string } | undefined)?.code !== code)
+    throw new Error(`expected the call to fail with ${code}`, { cause: rejection });
+}
