@@ -1,13 +1,22 @@
 /** Wires up the broker role: cluster membership, replication and the client services. */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { createBrokerApi } from '../api/broker-api.ts';
+import { hostedPartitions } from '../api/hosted-partitions.ts';
 import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
+import { ControllerClient } from '../cluster/controller-client.ts';
+import { MetadataCache } from '../cluster/metadata-cache.ts';
 import type { AdvertisedAddresses } from '../cluster/registration.ts';
-import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import {
+  createGroupCoordinator,
+  type GroupCoordinator,
+} from '../coordinator/group/group-coordinator.ts';
+import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
 import { ControllerChannel } from '../replication/controller-channel.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -17,8 +26,6 @@ import { ReplicationStreams, reassignmentPolicy } from '../replication/replicati
 import type { Authorizer } from '../security/authorizer.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { serveClients } from './client-services.ts';
-import { ImageSource } from './image-source.ts';
 import type { Machine } from './machine.ts';
 
 export interface BrokerRoleOptions {
@@ -47,7 +54,7 @@ export class BrokerRole {
   readonly #cluster: ClusterMember;
   readonly #controllerChannel: ControllerChannel;
   readonly #runtime: ReplicaRuntime;
-  readonly source: ImageSource;
+  readonly source: MetadataCache;
   /** What clients have sent and read. */
   readonly traffic = new TrafficStats();
   table: ReplicaManager | undefined;
@@ -60,16 +67,16 @@ export class BrokerRole {
     this.#cluster = new ClusterMember(
       { ...options, clock, logger, bootId },
       {
-        onImage: (image, change) => this.source.took(image, change),
+        onImage: (image, change) => this.source.remember(image, change),
         openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
         updateReplicas: (image) => this.table?.apply(image),
         onLease: (isHeld) => this.table?.leaseChanged(isHeld),
         onActiveController: () => this.#controllerChannel.activeChanged(),
-        onChange: () => this.source.changed(),
+        onChange: () => this.source.notify(),
       },
     );
     const { links, membership } = this.#cluster;
-    this.source = new ImageSource(() => this.image, membership);
+    this.source = new MetadataCache(() => this.image, membership);
     this.#controllerChannel = new ControllerChannel({
       nodeId,
       links,
@@ -107,14 +114,44 @@ export class BrokerRole {
 
   /** Registers every public service. */
   serve(server: RpcServer): void {
-    this.#groups = serveClients(server, {
-      ...this.#options,
-      source: this.source,
+    const { nodeId, machine, directory, authorizer, time, offsetsRetentionMs } = this.#options;
+    const { clock, logger, random } = machine;
+    invariant(directory.identity !== undefined, 'a serving broker belongs to a cluster');
+    const metadata = this.source;
+    const image = () => metadata.image;
+    const replicas = () => this.table;
+    const controller = new ControllerClient({
+      nodeId,
+      clock,
+      random,
+      metadata,
       links: this.#cluster.links,
       brokerEpoch: () => this.brokerEpoch,
-      table: () => this.table,
-      traffic: this.traffic,
     });
+    this.#groups = createGroupCoordinator({
+      nodeId,
+      clock,
+      logger,
+      image,
+      replicas,
+      offsetsRetentionMs,
+      watchImage: (listener) => metadata.watch(listener),
+      createTopic: (topic) => controller.createInternalTopic(topic),
+      expiryTime: () => time.confirmed(),
+      busyBytes: machine.groupBusyBytes,
+    });
+    const api = createBrokerApi({
+      nodeId,
+      clock,
+      authorizer,
+      metadata,
+      controller,
+      traffic: this.traffic,
+      coordinator: this.#groups,
+      partitions: hostedPartitions(nodeId, image, replicas),
+      isDiskFull: () => replicas()?.maintenance.space.isOutOfSpace ?? false,
+    });
+    registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
   }
 
   /** Begins to register and to follow; the server listens by now. */
@@ -145,7 +182,7 @@ export class BrokerRole {
     this.#groups?.close();
     this.table?.stop();
     this.#runtime.close();
-    this.source.end();
+    this.source.close();
     this.#cluster.close();
   }
 
@@ -166,7 +203,7 @@ export class BrokerRole {
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
     });
     const opened = this.table.start(image);
-    this.source.begin();
+    this.source.publish();
     return opened;
   }
 }

@@ -53,7 +53,7 @@ describe('offset commits by non-members', () => {
     await channel.close();
     expect(results[0]?.failure).toMatchObject({
       code: 'INVALID_REQUEST',
-      message: 'no position: expected that of the next record to handle',
+      message: 'the commit has no position; expected the offset of the next record to process',
     });
   });
 

@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
 import { fetchService, ListOffsetsResponse } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { elsewhere, nodeOf, sizeOf } from '../broker/api/fetch-node.ts';
+import { elsewhere, encodedSize, serveFetch } from '../broker/api/fetch/fetch-fixture.ts';
 
 it('a fetch of as many partitions as it may name, all elsewhere, is told a code for each below 4 MiB', async () => {
-  const { channel, settle } = await nodeOf([]);
+  const { channel, settle } = await serveFetch([]);
   const partitions = elsewhere(limits.maxRepeatedElements);
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader', partitions } as const;
   const asked = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
   await settle();
   const response = await asked;
-  expect(sizeOf(response)).toBeLessThan(4 * 2 ** 20);
+  expect(encodedSize(response)).toBeLessThan(4 * 2 ** 20);
   const told = response.partitions.filter(
     ({ failure }) => failure?.code === 'LEADER_NOT_AVAILABLE',
   );
@@ -19,7 +19,7 @@ it('a fetch of as many partitions as it may name, all elsewhere, is told a code 
 });
 
 it('so is a question about the offsets of as many', async () => {
-  const { channel, settle } = await nodeOf([]);
+  const { channel, settle } = await serveFetch([]);
   const at = { kind: 'latest', value: true } as const;
   const partitions = elsewhere(limits.maxRepeatedElements).map((one) => ({ ...one, at }));
   const request = { level: 'leader', partitions } as const;

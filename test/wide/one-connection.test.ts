@@ -4,16 +4,16 @@ import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { coldLeader, nameOf, nodeOf, read } from '../broker/api/fetch-node.ts';
+import { coldLeader, read, serveFetch, topicIdAt } from '../broker/api/fetch/fetch-fixture.ts';
 
-const atEnd = { ...read, topicId: nameOf(0), offset: offset(1) };
+const atEnd = { ...read, topicId: topicIdAt(0), offset: offset(1) };
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
 
 it.each([
   ['many partitions', times(15_000, atEnd)],
   ['long names', [{ ...atEnd, topic: 'x'.repeat(12e6) }]],
 ])('refuses large calls while others with %s wait, and no longer (F30)', async (_, partitions) => {
-  const { channel, settle } = await nodeOf([await coldLeader()]);
+  const { channel, settle } = await serveFetch([await coldLeader()]);
   const poll = (asked = partitions): Promise<string> => {
     const request = { partitions: asked, maxWaitMs: 1_000, minBytes: 0, maxBytes: 0 };
     return channel
@@ -40,7 +40,7 @@ it.each([
 });
 
 it('lets a stream go where those of its connection pile up too many partitions together (F31)', async () => {
-  const { channel, settle } = await nodeOf([]);
+  const { channel, settle } = await serveFetch([]);
   const closedWith: unknown[] = [];
   const start = times(limits.maxReadPartitions * 0.9, atEnd);
   const unread = async () => {

@@ -1,17 +1,13 @@
 /** Linearizable reads that are given up while no controller answers: no bound counts them (row F31). */
 import { expect, it } from 'vitest';
-import { LeadershipProof } from '../../broker/api/leadership-proof.ts';
-import { PartitionReader } from '../../broker/api/partition-reader.ts';
+import { PartitionReader } from '../../broker/api/fetch/partition-reader.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
-import { nodeId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 import { ServerUnary } from '../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
-import { coldLeader, count, nodeOf, reads } from '../broker/api/fetch-node.ts';
-import { KnownMetadata } from '../broker/api/known-metadata.ts';
+import { coldLeader, count, reads, serveFetch } from '../broker/api/fetch/fetch-fixture.ts';
 import { deferred } from '../proto/rpc/stream-probe.ts';
 import { liveCount } from '../support/live-heap.ts';
-import { VirtualTime } from '../support/runtime/virtual-time.ts';
 
 const level = 'linearizable';
 const streamed = { level, creditBytes: 1, maxMessageBytes: 0, start: reads, stop: [] } as const;
@@ -43,15 +39,10 @@ const ways: Record<string, (channel: RpcChannel, signal: AbortSignal) => void> =
 
 it.each(Object.entries(ways))('keeps nothing of %s', async (_, ask) => {
   const round = deferred<Revision>();
-  const proof = new LeadershipProof({
-    nodeId: nodeId(1),
-    source: new KnownMetadata(),
-    clock: new VirtualTime().clockFor('leader'),
-    committed: () => round.promise,
-  });
+  const controller = { committedRevision: () => round.promise };
   const leader = await coldLeader();
   const leaders = Array.from({ length: count }, () => leader);
-  const { channel, settle } = await nodeOf(leaders, undefined, proof);
+  const { channel, settle } = await serveFetch(leaders, undefined, { controller });
   const kept = (): number => liveCount(PartitionReader) + liveCount(ServerUnary);
   const before = kept();
   const patience = new AbortController();

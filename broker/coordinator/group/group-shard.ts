@@ -281,8 +281,8 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /**
-   * Returns a callback that sends the member's assignment on its current connection only. By the time
-   * a member has a newer connection, it may have lost these partitions.
+   * Returns a callback that sends the member's assignment on its current connection only. By the
+   * time a member has a newer connection, it may have lost these partitions.
    */
   #assignmentSender(group: string, member: Member, generation: number): CommitCallback {
     const connection = this.#sessions.connectionOf(group, member.member);

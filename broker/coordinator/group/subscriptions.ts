@@ -23,7 +23,9 @@ const maxPatternLength = 255;
  */
 const costlySyntax = /\{\d|\(\?(?!:)|\\[pP]/;
 
-/** Creates a catalog that resolves each distinct subscription once, however many members share it. */
+/**
+ * Creates a catalog that resolves each distinct subscription once, however many members share it.
+ */
 export function topicCatalog(image: MetadataImage): TopicCatalog {
   const resolved = new Map<string, readonly AssignableTopic[]>();
   return {
@@ -40,7 +42,9 @@ export function topicCatalog(image: MetadataImage): TopicCatalog {
   };
 }
 
-/** Returns a test for groups that subscribe to a topic created, deleted or resized between images. */
+/**
+ * Returns a test for groups that subscribe to a topic created, deleted or resized between images.
+ */
 export function affectedByTopicChange(
   before: MetadataImage,
   after: MetadataImage,

@@ -34,7 +34,9 @@ export interface CoordinatorLog {
 export type AppendBlocker = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
 const appendTimeoutMs = 10_000;
-/** Bytes replayed per event-loop tick. Small, because a broker may be loading every shard at once. */
+/**
+ * Bytes replayed per event-loop tick. Small, because a broker may be loading every shard at once.
+ */
 const loadSliceBytes = 256 * 1024;
 /** The append size that `blockedBy` tests. Producers leave a full disk with a few bytes free. */
 const probeBytes = 64 * 1024;

@@ -1,6 +1,7 @@
 /**
  * Runs one shard for each partition of an internal topic that this broker leads, and routes keys to
- * shards. A shard is loaded when leadership begins, closed when it ends, and reloaded after a failure.
+ * shards. A shard is loaded when leadership begins, closed when it ends, and reloaded after a
+ * failure.
  */
 
 import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
@@ -15,10 +16,11 @@ import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { ReplicaManager } from '../../replication/replica-manager.ts';
+import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import { logName } from '../../storage/log-key.ts';
 import { PartitionCoordinatorLog } from './coordinator-log.ts';
-import { CoordinatorShard, coordinatorLoading, type ShardOptions } from './coordinator-shard.ts';
+import type { CoordinatorShard } from './coordinator-shard.ts';
+import { coordinatorLoading, type ShardOptions } from './coordinator-shard.ts';
 
 /** What every coordinator needs from its broker. */
 export interface CoordinatorOptions {
@@ -107,7 +109,9 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
 
-  /** Finds the broker that coordinates `key`. The cluster's first call creates the internal topic. */
+  /**
+   * Finds the broker that coordinates `key`. The cluster's first call creates the internal topic.
+   */
   async find(key: string): Promise<CoordinatorAddress> {
     this.#checkRegistered();
     if (this.#topic() === undefined) await this.#createTopic();

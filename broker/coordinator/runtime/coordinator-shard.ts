@@ -58,7 +58,9 @@ export abstract class CoordinatorShard<State, Change> {
     this.onClosed(error);
   }
 
-  /** Makes time-driven decisions, such as timeouts. Called periodically while the shard is ready. */
+  /**
+   * Makes time-driven decisions, such as timeouts. Called periodically while the shard is ready.
+   */
   abstract tick(): void;
 
   /** Does slow work after the replay, while requests still fail with COORDINATOR_LOADING. */

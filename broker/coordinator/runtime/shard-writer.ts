@@ -1,7 +1,7 @@
 /**
  * Writes a shard's decisions to its log. All decisions of one event-loop tick share a batch where
- * they fit, and an atomic decision is never split, so a replay sees all of it or none. Callbacks run
- * in decision order.
+ * they fit, and an atomic decision is never split, so a replay sees all of it or none. Callbacks
+ * run in decision order.
  *
  * After a failure, nothing more is appended or reported as committed. The shard must be reloaded,
  * because some of the failed records may be in the log anyway.
@@ -153,7 +153,10 @@ export class ShardWriter<Change> {
   }
 
   #split(records: readonly Change[]): readonly (readonly Change[])[] {
-    if (records.length <= maxChunkRecords || !records.every(this.#machine.isIndependent))
+    if (
+      records.length <= maxChunkRecords ||
+      !records.every((record) => this.#machine.isIndependent(record))
+    )
       return [records];
     const chunks: (readonly Change[])[] = [];
     for (let at = 0; at < records.length; at += maxChunkRecords)
@@ -163,7 +166,7 @@ export class ShardWriter<Change> {
 
   /** Queued bytes count towards the backlog, because one tick can bring any number of decisions. */
   #enqueue(chunk: readonly Change[], done: CommitCallback): void {
-    const records = chunk.map(this.#machine.encode);
+    const records = chunk.map((record) => this.#machine.encode(record));
     const bytes = records.reduce((sum, record) => sum + recordSize(record), 0);
     this.#pendingBytes += bytes;
     this.#queued.push({ records, bytes, done });

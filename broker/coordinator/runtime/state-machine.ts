@@ -13,8 +13,9 @@ export interface StateMachine<State, Change> {
   /** Returns undefined to skip the record. */
   decode(key: Buffer | null, value: Buffer | null): Change | undefined;
   /**
-   * Whether the record is valid without the records that follow it in its decision. A large decision
-   * made up only of such records may span batches. Any other decision is written atomically.
+   * Whether the record is valid without the records that follow it in its decision. A large
+   * decision made up only of such records may span batches. Any other decision is written
+   * atomically.
    */
   isIndependent(record: Change): boolean;
   /** A record without effect. Committing it proves that this broker is still the leader. */

@@ -3,18 +3,27 @@
  * updated per message, never per record, to keep the data path fast.
  */
 import { latencyBucketsMs } from '../../../proto/console/latency-buckets.ts';
+import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 
 export class TrafficStats {
   producedBytes = 0;
   producedRecords = 0;
   /** Bytes sent to consumers. Excludes replication. */
   fetchedBytes = 0;
-  /** Bytes read from disk for consumers and still waiting to be sent. */
-  unsentBytes = 0;
   /** Latency of produce requests, unary and streamed. */
   readonly produceMs = new LatencyHistogram();
   /** Latency of unary requests, by method. */
   readonly requestMs = new Map<string, LatencyHistogram>();
+  #unsentReads: MemoryBudget | undefined;
+
+  /** Bytes read from disk for consumers and still waiting to be sent. */
+  get unsentBytes(): number {
+    return this.#unsentReads?.used ?? 0;
+  }
+
+  trackUnsentReads(budget: MemoryBudget): void {
+    this.#unsentReads = budget;
+  }
 
   recordProduce(bytes: number, records: number): void {
     this.producedBytes += bytes;

@@ -7,7 +7,7 @@ import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { emptyBatch } from '../../../proto/records/empty-batch.ts';
 import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
-import { readerOf, room } from '../api/reader-of.ts';
+import { createReader, stepLimits } from '../api/fetch/fetch-fixture.ts';
 import { batch } from '../storage/batches.ts';
 import { decodeBatches, keyedBatch } from '../storage/cleaner/keyed-batches.ts';
 import { readWhole } from '../storage/log-world.ts';
@@ -155,7 +155,7 @@ describe('PartitionDriver with a read beyond the log end', () => {
 
   it('waits instead of failing after a stall, since a new leader may have written there', async () => {
     const { driver, stall } = await startManagedLeader();
-    const step = () => readerOf(driver, { offset: offset(5) }).step(room);
+    const step = () => createReader(driver, { offset: offset(5) }).step(stepLimits);
     expect(step()).toMatchObject({ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } });
     stall();
     expect(step()).toEqual({ kind: 'wait', isBehind: true });
@@ -163,7 +163,7 @@ describe('PartitionDriver with a read beyond the log end', () => {
 
   it('waits instead of failing during a leadership transfer, until it is cancelled', async () => {
     const { driver, transfer } = await startManagedLeader();
-    const step = () => readerOf(driver, { offset: offset(5) }).step(room);
+    const step = () => createReader(driver, { offset: offset(5) }).step(stepLimits);
     await transfer();
     expect(step()).toEqual({ kind: 'wait', isBehind: true });
     const woken: unknown[] = [];

@@ -1,4 +1,4 @@
-import { groupPage } from '../../../broker/api/group-page.ts';
+import { groupPage } from '../../../broker/api/group/group-api.ts';
 import { type Client, type ClientOptions, openClient } from '../../../client/client.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { adminService, type JournalEvent } from '../../../proto/generated/highwater/v1/admin.ts';

@@ -62,10 +62,10 @@ describe('FairQueue', () => {
     goes.abort('gone');
     leave();
     await expect.poll(() => left).toEqual(['gone', 'gone']);
-    expect(stalled.asked).toBe(2);
+    expect(stalled.calls).toBe(2);
     stalled.release();
     await Promise.all(results);
-    expect(stalled.asked).toBe(3);
+    expect(stalled.calls).toBe(3);
   });
 });
 

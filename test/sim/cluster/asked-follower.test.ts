@@ -1,6 +1,6 @@
 /** A program in another language finds the leader by what a follower tells it, whichever call it has made. */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/api/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';

@@ -1,6 +1,6 @@
 /** Calls that need the controllers, and whose callers give up while there is none (F36). */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/api/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';

@@ -1,6 +1,6 @@
 /** The log of a group loses its followers under a commit, as it mostly does where members commit all the time. */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/api/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';

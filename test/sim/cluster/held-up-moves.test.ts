@@ -187,7 +187,7 @@ it('the description of a topic names the node that a move needs in sync before i
   await time.advance(1_500);
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   const { partitions } = await run(admin.describeTopic('t'));
-  expect(partitions[0]?.waitingFor).toBe('a move: 3 (fenced) to catch up');
+  expect(partitions[0]?.waitingFor).toBe('a reassignment: broker 3 (fenced) to catch up');
 });
 
 it('and the drained node that would have to lead', async () => {
@@ -196,7 +196,7 @@ it('and the drained node that would have to lead', async () => {
   await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
   await time.advance(1_500);
   const { partitions } = await run(admin.describeTopic('t'));
-  expect(partitions[0]?.waitingFor).toBe('a move: 3 (drained) to lead');
+  expect(partitions[0]?.waitingFor).toBe('a reassignment: broker 3 (drained) to lead');
 });
 
 it('a removal ends and says why where a partition has no leader though all nodes run', async () => {
@@ -244,7 +244,9 @@ it('a removal whose new replica cannot reach the leader says once whom it waits 
   network.cutBoth(nodeId(2), nodeId(4));
   time.clockFor('repair').after(30_000, () => network.healAll());
   const { code, err } = await type(clusterRemoveCommand, '3');
-  expect(err.match(/t\/0 \(leader 2\) is waiting for a move: 4 to catch up/g)).toHaveLength(1);
+  expect(
+    err.match(/t\/0 \(leader 2\) is waiting for a reassignment: broker 4 to catch up/g),
+  ).toHaveLength(1);
   expect(err).toContain('link-failed');
   expect(code).toBe(0);
 });

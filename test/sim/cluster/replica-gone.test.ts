@@ -1,6 +1,6 @@
 /** Who waits at a replica that goes is told what became of it: its node stays, and so may its reader's connection. */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/api/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -35,7 +35,10 @@ async function waiting() {
 it('a topic that is deleted is told as unknown', async () => {
   const { time, admin, failure } = await waiting();
   await time.complete(admin.deleteTopic('t'), 30_000);
-  expect(await failure()).toMatchObject({ code: 'UNKNOWN_TOPIC', message: 'no topic "t"' });
+  expect(await failure()).toMatchObject({
+    code: 'UNKNOWN_TOPIC',
+    message: 'topic "t" does not exist',
+  });
 });
 
 it('a replica that is moved away names the leader', async () => {

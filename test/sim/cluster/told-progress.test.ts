@@ -1,6 +1,6 @@
 /** What a description tells of a follower is what the metrics tell. */
 import { expect, it } from 'vitest';
-import { measuredProgressOf } from '../../../broker/api/replica-progress.ts';
+import { measureProgress } from '../../../broker/api/admin/descriptions.ts';
 import { measurementDeadline } from '../../../broker/replication/lag-measurement.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -25,7 +25,7 @@ it('one that copies below the start of the epoch lacks the rest, not the whole l
     leader?.state.role.kind === 'leader' && leader.state.role.followers.size > 0;
   for (let ms = 0; ms < 5_000 && !isHeard(); ms++) await world.time.advance(1);
   const [[, follower] = []] = await run(
-    measuredProgressOf([leader], measurementDeadline(world.time.clock, 3_000)),
+    measureProgress([leader], measurementDeadline(world.time.clock, 3_000)),
   );
   expect(follower).toMatchObject({ nodeId: 3, logEnd: 1, storedEnd: 1 });
   expect(follower?.lagBytes).toSatisfy((bytes: number) => bytes > 0 && bytes < 1_000);

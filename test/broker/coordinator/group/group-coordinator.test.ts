@@ -47,7 +47,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
     offsetsRetentionMs: -1,
     expiryTime: () => time.clock.wall(),
   });
-  return { time, watching, coordinator, asked: calls };
+  return { time, watching, coordinator, calls };
 }
 
 describe('group coordinator', () => {
@@ -62,7 +62,7 @@ describe('group coordinator', () => {
   });
 
   it('returns a retriable error and does not create __groups before the broker has registered', async () => {
-    const { time, coordinator, asked: calls } = createCoordinator(undefined);
+    const { time, coordinator, calls } = createCoordinator(undefined);
     const unavailable = { code: 'LEADER_NOT_AVAILABLE', retriable: true };
     await expect(time.complete(coordinator.find('billing'), 60_000)).rejects.toMatchObject(
       unavailable,
@@ -100,7 +100,7 @@ describe('group coordinator', () => {
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
       expiryTime: () => world.clock.wall(),
       image: () => image,
-      replicas: () => table as unknown as ReplicaManager,
+      replicas: () => table,
       watchImage: (callback) => {
         onImage = callback;
         return () => {};
@@ -151,7 +151,7 @@ describe('group coordinator', () => {
   it('reloads the shard after a failed write if the broker is still the leader', async () => {
     const { world, coordinator, committed } = await activeCoordinator();
     const commit = commitRequest('', 0, 8);
-    const offsets = commit.offsets.map((one) => ({ ...one, note: 'x'.repeat(9 * 2 ** 20) }));
+    const offsets = commit.offsets.map((entry) => ({ ...entry, note: 'x'.repeat(9 * 2 ** 20) }));
     const failed = coordinator.shardFor('g').commit('g', { ...commit, offsets });
     await expect(world.run(failed)).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
     await world.settle(1_000);

@@ -58,7 +58,9 @@ describe('GroupShard.topicsChanged', () => {
 describe('GroupShard under a write backlog', () => {
   const image = imageWithTopics({ a: 3_200 });
   const names = Array.from({ length: 8 }, (_, at) => `m${at}`);
-  /** The approximate size of all member records, which list each partition as held and as target. */
+  /**
+   * The approximate size of all member records, which list each partition as held and as target.
+   */
   const groupBytes = 3_200 * 100;
 
   type Fixture = Awaited<ReturnType<typeof loadShard>>;

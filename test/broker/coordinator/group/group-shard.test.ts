@@ -94,8 +94,8 @@ describe('GroupShard', () => {
     log.failure = failure;
     const commit = commitRequest('', 0, 7);
     const note = 'x'.repeat(9 * 1024 * 1024);
-    const long = { ...commit, offsets: commit.offsets.map((one) => ({ ...one, note })) };
-    const committing = [commit, long, commit].map((one, at) => shard.commit(`g${at}`, one));
+    const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, note })) };
+    const committing = [commit, long, commit].map((entry, at) => shard.commit(`g${at}`, entry));
     const outcomes = await time.complete(Promise.allSettled(committing), 1_000);
     const rejected = { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } };
     expect(outcomes).toMatchObject([rejected, rejected, rejected]);

@@ -1,0 +1,74 @@
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
+import { failureToError } from '../request.ts';
+
+export interface DeleteRecordsRequest {
+  readonly topic: string;
+  /** If set, guards against a topic that was deleted and recreated under the same name. */
+  readonly topicId?: TopicId | undefined;
+  readonly partition: PartitionNumber;
+  readonly beforeOffset: Offset;
+}
+
+/** Followers' log start offsets change without notification. */
+const pollMs = 10;
+
+/**
+ * Deletes records on the leader, which passes the new log start offset to its followers. It
+ * resolves only when no replica that could be elected still has them, since deletion may be a legal
+ * duty.
+ */
+export async function deleteRecords(
+  partitions: HostedPartitions,
+  request: DeleteRecordsRequest,
+  wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
+): Promise<{ logStartOffset: Offset }> {
+  const { beforeOffset } = request;
+  const { replica, leadership } = findLeader(partitions, request);
+  const { highWatermark } = replica;
+  if (beforeOffset > highWatermark) {
+    // The previous leader may have acknowledged records up to the start of this epoch.
+    if (beforeOffset <= leadership.epochStart) throw highWatermarkUnknown();
+    const message = `cannot delete records before offset ${beforeOffset}: the high watermark is ${highWatermark}`;
+    throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { highWatermark } });
+  }
+  const localStart = await replica.deleteRecords(beforeOffset);
+  let starts = new Map<NodeId, number>();
+  const isDeletedEverywhere = (): boolean => {
+    if (replica.leadership?.epoch !== leadership.epoch) {
+      const message =
+        'the leader changed before all electable replicas had deleted the records; retry the request';
+      throw new HighwaterError('LEADERSHIP_LOST', message);
+    }
+    starts = replica.electableLogStarts();
+    return Math.min(...starts.values()) >= beforeOffset;
+  };
+  const subscribe = (wake: () => void) => replica.onceChanged(wake);
+  if (await waitUntil(isDeletedEverywhere, { ...wait, pollMs, subscribe })) {
+    // Another deletion may have gone further on the leader than on the followers.
+    return { logStartOffset: offset(Math.min(localStart, ...starts.values())) };
+  }
+  const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);
+  const message = `the leader deleted the records before offset ${beforeOffset}, but broker ${missing.join(', ')} did not confirm in time`;
+  throw new HighwaterError('ACK_TIMEOUT', message, { facts: { missing: missing.join(',') } });
+}
+
+function findLeader(
+  partitions: HostedPartitions,
+  { topic, topicId, partition }: DeleteRecordsRequest,
+) {
+  const ref = { topicId: noTopicId, topic, partition };
+  const found = partitions.find(ref);
+  if (found.kind === 'failed') throw failureToError(found.failure);
+  if (topicId !== undefined && topicId !== found.topic.topicId) {
+    const message = `topic "${topic}" has ID ${found.topic.topicId}, but the request expected ${topicId}; it may have been deleted and recreated`;
+    throw new HighwaterError('UNKNOWN_TOPIC', message);
+  }
+  const { replica } = found;
+  if (replica.leadership !== undefined) return { replica, leadership: replica.leadership };
+  const message = `only the leader of ${topic}/${partition} can delete its records`;
+  throw new HighwaterError('NOT_LEADER', message, { facts: partitions.leaderHint(ref) });
+}

@@ -1,0 +1,248 @@
+/** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
+
+import {
+  isUnderReplicated,
+  needsOutgoingReplicas,
+  partitionMinIsr,
+  targetReplicas,
+} from '../../../proto/metadata/eligibility.ts';
+import {
+  type BrokerImage,
+  type MetadataImage,
+  type TopicImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import type { Revision, Term } from '../../../proto/model/offset.ts';
+import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import {
+  type MeasurementDeadline,
+  measureLagBytes,
+  measureLargestLags,
+  type ReplicaProgress,
+} from '../../replication/lag-measurement.ts';
+import type { Partition } from '../../replication/partition.ts';
+import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
+import type { MetadataSource, PartitionImage } from '../metadata-source.ts';
+import { failureToError } from '../request.ts';
+
+export interface ClusterDescription {
+  readonly clusterId: string;
+  readonly revision: Revision;
+  readonly controller: NodeId | undefined;
+  readonly term: Term;
+  readonly brokers: readonly BrokerDescription[];
+  readonly voters: readonly VoterDescription[];
+  readonly featureLevel: number;
+  readonly partitions: number;
+  readonly offlinePartitions: number;
+  readonly underReplicatedPartitions: number;
+  readonly underMinIsrPartitions: number;
+  /** Refers to the responding broker only. */
+  readonly isDiskFull: boolean;
+}
+
+interface BrokerDescription extends Pick<BrokerImage, 'nodeId' | 'rack' | 'brokerEpoch'> {
+  readonly address: string;
+  readonly state: string;
+  readonly leaders: number;
+  readonly replicas: number;
+}
+
+interface VoterDescription {
+  readonly nodeId: NodeId;
+  readonly address: string;
+  readonly storageId: string;
+  readonly isActive: boolean;
+  readonly isLearner: boolean;
+  /** The node has registered as a broker with a different storage ID than the voter's. */
+  readonly hasLostStorage: boolean;
+}
+
+export interface TopicDescription {
+  readonly topicId: TopicId;
+  readonly name: string;
+  readonly partitions: readonly PartitionDescription[];
+  readonly settings: readonly {
+    name: string;
+    value: string;
+    isDefault: boolean;
+    meaning: string;
+  }[];
+}
+
+interface PartitionDescription extends PartitionImage {
+  /** Empty unless this broker hosts the partition. Only the leader reports on followers. */
+  readonly progress: readonly ReplicaProgress[];
+  /** Text that completes "waiting for …", or empty if nothing is blocked. */
+  readonly waitingFor: string;
+}
+
+export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): ClusterDescription {
+  const { image, activeController } = metadata;
+  // An empty image would look like a healthy cluster.
+  if (image.clusterId === undefined) {
+    const message = 'this broker has not registered with a controller since it started';
+    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', message, {
+      facts: { unregistered: 'true' },
+    });
+  }
+  let underReplicatedPartitions = 0;
+  let underMinIsrPartitions = 0;
+  for (const topic of image.topics.values()) {
+    for (const partition of topic.partitions.values()) {
+      if (isUnderReplicated(partition)) underReplicatedPartitions++;
+      if (partition.isr.length < partitionMinIsr(topic, partition)) underMinIsrPartitions++;
+    }
+  }
+  return {
+    clusterId: image.clusterId,
+    revision: image.revision,
+    controller: activeController,
+    term: metadata.term,
+    brokers: Array.from(image.brokers.values(), (broker) => describeBroker(image, broker)),
+    voters: image.voters.map(({ nodeId, storageId, isLearner, ...address }) => ({
+      nodeId,
+      address: formatHostPort(address),
+      storageId,
+      isActive: nodeId === activeController,
+      isLearner,
+      hasLostStorage: (image.brokers.get(nodeId)?.storageId ?? storageId) !== storageId,
+    })),
+    featureLevel: image.featureLevel,
+    partitions: image.partitionCount,
+    offlinePartitions: image.leaderlessCount,
+    underReplicatedPartitions,
+    underMinIsrPartitions,
+    isDiskFull,
+  };
+}
+
+function describeBroker(image: MetadataImage, broker: BrokerImage): BrokerDescription {
+  const { nodeId, rack, state, intent, brokerEpoch } = broker;
+  const hosting = image.hosting.get(nodeId);
+  return {
+    nodeId,
+    address: formatHostPort(broker),
+    rack,
+    state: intent === 'serve' ? state : `${state}, ${intent}`,
+    brokerEpoch,
+    leaders: hosting?.leaders ?? 0,
+    replicas: hosting?.replicas ?? 0,
+  };
+}
+
+export async function describeTopic(
+  image: MetadataImage,
+  partitions: HostedPartitions,
+  name: string,
+  deadline: MeasurementDeadline,
+): Promise<TopicDescription> {
+  const topic = topicNamed(image, name);
+  if (topic === undefined) {
+    // `find` distinguishes an unknown topic from a broker that is still starting.
+    const found = partitions.find({
+      topicId: noTopicId,
+      topic: name,
+      partition: partitionNumber(0),
+    });
+    invariant(found.kind === 'failed', 'every hosted partition is in the metadata');
+    throw failureToError(found.failure);
+  }
+  const { topicId, config } = topic;
+  const states = [...topic.partitions.values()];
+  const replicas = states.map(({ partition }) => partitions.replica(topicId, partition));
+  const progress = await measureProgress(replicas, deadline);
+  // This is the only default that depends on the topic, so report its effective value.
+  const minIsr = String(states[0] === undefined ? 1 : partitionMinIsr(topic, states[0]));
+  return {
+    topicId,
+    name,
+    partitions: states.map((state, index) => ({
+      ...state,
+      progress: progress[index] ?? [],
+      waitingFor:
+        state.leader === undefined
+          ? describeElection(image, topic, state)
+          : describeReassignment(image, topic, state, state.leader),
+    })),
+    settings: topicSettings.map((setting) => ({
+      name: setting.name,
+      value:
+        config.get(setting.name) ??
+        (setting.name === 'min.insync.replicas' ? minIsr : (setting.default ?? '')),
+      isDefault: !config.has(setting.name),
+      meaning: setting.description,
+    })),
+  };
+}
+
+/**
+ * Returns each replica's progress, with follower lag in bytes for as many as the deadline allows.
+ */
+export async function measureProgress(
+  replicas: readonly (Partition | undefined)[],
+  deadline: MeasurementDeadline,
+): Promise<ReplicaProgress[][]> {
+  const measured = await measureLargestLags(
+    replicas.map((replica) => ({ replica, rows: replica?.progress() ?? [] })),
+    deadline,
+    ({ rows: [own, ...followers] }) =>
+      Math.max(0, ...followers.map(({ storedEnd }) => (own?.logEnd ?? 0) - storedEnd)),
+    async ({ replica, rows }) => ({
+      replica,
+      rows: replica ? await withLagBytes(replica, rows) : [],
+    }),
+  );
+  return measured.map(({ rows }) => rows);
+}
+
+async function withLagBytes(
+  { log }: Partition,
+  rows: readonly ReplicaProgress[],
+): Promise<ReplicaProgress[]> {
+  const behind = rows.filter(({ lagBytes }) => lagBytes === undefined);
+  const bytes = await measureLagBytes(
+    log,
+    new Map(behind.map((row) => [row.nodeId, row.storedEnd])),
+  );
+  return rows.map((row) => ({ ...row, lagBytes: row.lagBytes ?? bytes.get(row.nodeId) }));
+}
+
+function describeElection(
+  { brokers }: MetadataImage,
+  topic: TopicImage,
+  state: PartitionImage,
+): string {
+  const { partition, isr, elr, semiSyncMembers } = state;
+  const members = new Set([...isr, ...elr, ...semiSyncMembers]);
+  const down = [...members].filter((node) => brokers.get(node)?.state === 'fenced');
+  const awaited = down.length === 0 ? '' : ` (broker ${down.join(', ')} down)`;
+  const election = isr.length + elr.length === 0 ? 'an unclean election' : `an election${awaited}`;
+  // Only the controllers have the replicas' election reports.
+  return `${election}: cluster elect ${topic.name}/${partition} --dry-run shows what each replica has`;
+}
+
+function describeReassignment(
+  { brokers }: MetadataImage,
+  topic: TopicImage,
+  state: PartitionImage,
+  leader: NodeId,
+): string {
+  const { adding, removing, isr } = state;
+  const staying = targetReplicas(state);
+  // Even after the new replicas catch up, none is removed while too few remaining ones are in sync.
+  const isRemovalBlocked =
+    adding.length === 0 && removing.length > 0 && needsOutgoingReplicas(topic, state);
+  const behind = (isRemovalBlocked ? staying : adding)
+    .filter((node) => !isr.includes(node))
+    .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));
+  if (behind.length > 0) return `a reassignment: broker ${behind.join(', ')} to catch up`;
+  const inSync = staying.filter((node) => isr.includes(node));
+  const areDrained = inSync.every((node) => brokers.get(node)?.intent !== 'serve');
+  if (!removing.includes(leader) || !areDrained) return '';
+  return `a reassignment: broker ${inSync.map((node) => `${node} (drained)`).join(' or ')} to lead`;
+}

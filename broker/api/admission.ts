@@ -1,0 +1,169 @@
+/**
+ * The gate that every request passes, whatever its protocol: authentication, authorization, the
+ * node-wide memory limits and request metrics. A broker has one, shared by all listeners.
+ */
+
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { limits } from '../../proto/model/limits.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
+import { LatencyHistogram } from '../observability/metrics/traffic.ts';
+import type { Authorizer, Credentials, Operation, Resource } from '../security/authorizer.ts';
+import type { RequestContext } from './request.ts';
+
+export interface AdmissionOptions {
+  readonly authorizer: Authorizer;
+  readonly clock: Clock;
+  readonly traffic: TrafficStats;
+  /** Overrides the defaults in `limits`. */
+  readonly limits?: Partial<AdmissionLimits> | undefined;
+}
+
+export interface AdmissionLimits {
+  readonly pendingWritesPauseThreshold: number;
+  readonly maxPendingWrites: number;
+  readonly maxUnsentReadBytes: number;
+}
+
+/** What a listener knows about a new request or stream. */
+export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'signal' | 'soon'> {
+  readonly credentials: Credentials;
+  readonly timeoutMs: number;
+}
+
+export class Admission {
+  readonly traffic: TrafficStats;
+  /**
+   * Bytes read for consumers and not yet sent. Views of the tail cache are not counted, because the
+   * log owns that memory however many consumers receive it.
+   */
+  readonly unsentReads: MemoryBudget;
+  /** The number of partitions in fetch sessions. */
+  readonly sessionPartitions = new MemoryBudget();
+  /** Bytes of topic names in metadata subscriptions. */
+  readonly metadataFilters = new MemoryBudget();
+  /** Bytes of metadata updates that clients have not read. */
+  readonly unsentMetadata = new MemoryBudget();
+  readonly #pendingWrites: MemoryBudget;
+  readonly #pauseThreshold: number;
+  readonly #authorizer: Authorizer;
+  readonly #clock: Clock;
+
+  constructor(options: AdmissionOptions) {
+    const effective = { ...limits, ...options.limits };
+    this.#authorizer = options.authorizer;
+    this.#clock = options.clock;
+    this.#pendingWrites = new MemoryBudget(effective.maxPendingWrites);
+    this.#pauseThreshold = effective.pendingWritesPauseThreshold;
+    this.unsentReads = new MemoryBudget(effective.maxUnsentReadBytes);
+    this.traffic = options.traffic;
+    this.traffic.trackUnsentReads(this.unsentReads);
+  }
+
+  /** Authenticates a request and creates its context. Throws UNAUTHENTICATED. */
+  admit({ credentials, connection, timeoutMs, signal, soon }: IncomingRequest): RequestContext {
+    const principal = this.#authorizer.authenticate(credentials);
+    return { principal, connection, deadlineMs: this.#clock.now() + timeoutMs, signal, soon };
+  }
+
+  /** Admits a unary request, runs `handle`, and records the latency under `method`. */
+  serve<Response>(
+    method: string,
+    request: IncomingRequest,
+    handle: (context: RequestContext) => Promise<Response>,
+  ): Promise<Response> {
+    const startMs = this.#clock.now();
+    const response = handle(this.admit(request));
+    const histogram = this.traffic.requestMs.get(method) ?? new LatencyHistogram();
+    this.traffic.requestMs.set(method, histogram);
+    const record = (): void => histogram.observe(this.#clock.now() - startMs);
+    response.then(record, record);
+    return response;
+  }
+
+  /** Throws PERMISSION_DENIED unless the client may perform the operation. */
+  authorize(
+    { principal }: Pick<RequestContext, 'principal'>,
+    operation: Operation,
+    resource: Resource,
+  ): void {
+    this.#authorizer.authorize(principal, operation, resource);
+  }
+
+  /**
+   * Calls `close` when the client's permissions change, and returns a function that unsubscribes.
+   * Streams need this. Unary requests do not, because their deadline ends them.
+   */
+  watchPermissions(
+    credentials: Credentials,
+    close: (error: HighwaterError) => void,
+  ): (() => void) | undefined {
+    // Not UNAUTHENTICATED, which a producer takes to mean that nothing on the stream was written.
+    return this.#authorizer.watch?.(credentials, () =>
+      close(new HighwaterError('CONNECTION_LOST', "the client's permissions changed; reconnect")),
+    );
+  }
+
+  openPendingWrites({ connection }: Pick<RequestContext, 'connection'>): PendingWrites {
+    return new PendingWrites(this.#pendingWrites, connection, this.#pauseThreshold);
+  }
+}
+
+/**
+ * Counts one call's batches that await acknowledgement. The log owns their bytes, but each pins
+ * about 2 KB more until it completes, even after its client has gone (bad-input case F34).
+ *
+ * Only a connection with more than an equal share is paused or rejected, so one client cannot lock
+ * out the others. Rejection covers what pausing cannot stop: unary requests and new streams.
+ */
+export class PendingWrites {
+  readonly #budget: MemoryBudget;
+  readonly #account: BudgetAccount;
+  readonly #pauseThreshold: number;
+
+  constructor(budget: MemoryBudget, connection: string, pauseThreshold: number) {
+    this.#budget = budget;
+    this.#account = budget.open(connection);
+    this.#pauseThreshold = pauseThreshold;
+  }
+
+  add(count: number): void {
+    this.#account.charge(count);
+  }
+
+  complete(count: number): void {
+    this.#account.release(count);
+  }
+
+  /** Whether the writes that were just added must be rejected. */
+  get shouldReject(): boolean {
+    return this.#budget.used > this.#budget.limit && this.#exceedsFairShare();
+  }
+
+  /** Never true without pending writes, because only their completion resumes a paused stream. */
+  get shouldPause(): boolean {
+    return (
+      this.#account.used > 0 && this.#budget.used > this.#pauseThreshold && this.#exceedsFairShare()
+    );
+  }
+
+  #exceedsFairShare(): boolean {
+    return this.#account.connectionUsed > this.#pauseThreshold / this.#budget.connectionCount;
+  }
+}
+
+/**
+ * Rejects a client-chosen name that is too long, or that could manipulate a terminal if printed.
+ */
+export function checkClientName(label: string, name: string, minBytes: 0 | 1): void {
+  const bytes = Buffer.byteLength(name);
+  if (bytes < minBytes || bytes > limits.maxClientIdBytes) {
+    const message = `the ${label} has ${bytes} bytes; expected ${minBytes} to ${limits.maxClientIdBytes}`;
+    throw new HighwaterError('INVALID_REQUEST', message);
+  }
+  const index = name.search(/\p{Cc}/u);
+  if (index < 0) return;
+  const message = `the ${label} contains the control character ${JSON.stringify(name[index])} at index ${index}`;
+  throw new HighwaterError('INVALID_REQUEST', message);
+}

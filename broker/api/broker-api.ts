@@ -1,0 +1,50 @@
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import { AdminApi } from './admin/admin-api.ts';
+import { Admission, type AdmissionOptions } from './admission.ts';
+import type { ControllerGateway } from './controller-gateway.ts';
+import { FetchApi } from './fetch/fetch-api.ts';
+import { LeadershipProver } from './fetch/leadership-prover.ts';
+import { OffsetsApi } from './fetch/offsets-api.ts';
+import { GroupApi } from './group/group-api.ts';
+import type { HostedPartitions } from './hosted-partitions.ts';
+import { MetadataApi } from './metadata/metadata-api.ts';
+import type { MetadataSource } from './metadata-source.ts';
+import { ProduceApi } from './produce/produce-api.ts';
+
+/** Everything that a client can ask a broker to do, independent of the wire protocol. */
+export interface BrokerApi {
+  readonly admission: Admission;
+  readonly produce: ProduceApi;
+  readonly fetch: FetchApi;
+  readonly offsets: OffsetsApi;
+  readonly metadata: MetadataApi;
+  readonly groups: GroupApi;
+  readonly admin: AdminApi;
+}
+
+export interface BrokerApiOptions extends AdmissionOptions {
+  readonly nodeId: NodeId;
+  readonly metadata: MetadataSource;
+  readonly partitions: HostedPartitions;
+  readonly controller: ControllerGateway;
+  readonly coordinator: GroupCoordinator;
+  readonly isDiskFull: () => boolean;
+}
+
+/**
+ * Creates the broker's API. All listeners must share one instance, so that they share its limits.
+ */
+export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
+  const admission = new Admission(options);
+  const dependencies = { ...options, admission, prover: new LeadershipProver(options) };
+  return {
+    admission,
+    produce: new ProduceApi(dependencies),
+    fetch: new FetchApi(dependencies),
+    offsets: new OffsetsApi(dependencies),
+    metadata: new MetadataApi(dependencies),
+    groups: new GroupApi(dependencies),
+    admin: new AdminApi(dependencies),
+  };
+}

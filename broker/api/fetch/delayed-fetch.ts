@@ -1,0 +1,277 @@
+/**
+ * A long-polling fetch: it fills one response until it has `minBytes` or its wait time ends.
+ *
+ * Partitions are read in passes, in request order. A pass waits for its disk reads. Otherwise a
+ * busy partition in memory would fill every response and starve one that is on disk.
+ */
+
+import { copyTogether, retainedBytes } from '../../../proto/model/buffer-retention.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
+import { listenForAbort } from '../../../proto/runtime/abort.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { LogRead } from '../../storage/log/log-reader.ts';
+import type { RequestContext } from '../request.ts';
+import { type PartitionData, PartitionReader, partitionOverheadBytes } from './partition-reader.ts';
+import { maxDiskReads, ReadScheduler } from './read-scheduler.ts';
+
+export interface FetchLimits {
+  readonly maxWaitMs: number;
+  readonly minBytes: number;
+  /**
+   * A soft limit on the batches of all partitions, which one batch may exceed. Must be positive.
+   */
+  readonly maxBytes: number;
+  /** The largest message that the client accepts. Only a response with one batch may exceed it. */
+  readonly maxResponseBytes: number;
+}
+
+/** For each requested partition, its reader or the failure that prevents reading it. */
+type FetchEntry = PartitionReader | PartitionData;
+
+const maxWaitMs = 60_000;
+
+export class DelayedFetch {
+  readonly #entries: readonly FetchEntry[];
+  readonly #readers: readonly PartitionReader[];
+  readonly #context: RequestContext;
+  readonly #account: BudgetAccount;
+  readonly #scheduler: ReadScheduler;
+  readonly #waitMs: number;
+  readonly #minBytes: number;
+  readonly #softBytes: number;
+  readonly #hardBytes: number;
+  readonly #results = new Map<PartitionReader, PartitionData & { batches: Buffer[] }>();
+  /** Readers that ran out of data, with the high watermark at that moment. */
+  readonly #drained = new Map<PartitionReader, { isBehind: boolean; highWatermark: Offset }>();
+  readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
+  readonly #proofs: Promise<void>[] = [];
+  #bytes = 0;
+  /** Response space set aside for `#diskReads`. */
+  #reservedBytes = 0;
+  #hasFailure: boolean;
+  /** Set when a batch did not fit. Nothing more is read, so that no further read is wasted. */
+  #hasOverflowed = false;
+  #wake: (() => void) | undefined;
+
+  constructor(
+    entries: readonly FetchEntry[],
+    request: FetchLimits,
+    context: RequestContext,
+    budget: MemoryBudget,
+  ) {
+    this.#entries = entries;
+    this.#readers = entries.filter((entry) => entry instanceof PartitionReader);
+    this.#hasFailure = this.#readers.length < entries.length;
+    this.#context = context;
+    this.#account = budget.open(context.connection);
+    this.#scheduler = new ReadScheduler(budget, this.#account, () => this.#wake?.());
+    for (const reader of this.#readers) this.#scheduler.add(reader);
+    this.#waitMs = Math.min(request.maxWaitMs, maxWaitMs);
+    this.#hardBytes = request.maxResponseBytes - entries.length * partitionOverheadBytes;
+    this.#softBytes = Math.min(request.maxBytes, Math.max(1, this.#hardBytes));
+    this.#minBytes = Math.min(Math.max(1, request.minBytes), this.#softBytes);
+  }
+
+  /** Resolves to one result per requested partition, in request order. */
+  async run(clock: Clock): Promise<PartitionData[]> {
+    const { signal } = this.#context;
+    const deadlineMs = clock.now() + this.#waitMs;
+    const subscribe = (wake: () => void): undefined => {
+      this.#wake = wake;
+    };
+    const close = (): void => this.#scheduler.close();
+    listenForAbort(signal, close);
+    try {
+      await this.#readAvailable();
+      while (!this.#canComplete && clock.now() < deadlineMs) {
+        await waitUntil(() => this.#hasPartitionChanged(), {
+          clock,
+          deadlineMs,
+          signal,
+          subscribe,
+        });
+        // One write wakes every fetch on its partition, so they resume in time slices.
+        await yieldToEventLoop(this.#context);
+        await this.#readAvailable();
+      }
+      return this.#entries.map((entry) =>
+        entry instanceof PartitionReader ? this.#finalResult(entry) : entry,
+      );
+    } finally {
+      signal.removeEventListener('abort', close);
+      close();
+      this.#account.close();
+    }
+  }
+
+  get #canComplete(): boolean {
+    return (
+      this.#bytes >= this.#minBytes ||
+      this.#hasOverflowed ||
+      this.#hasFailure ||
+      !this.#scheduler.hasMemory ||
+      this.#readers.every((reader) => this.#remainingBytes(reader) <= 0)
+    );
+  }
+
+  #hasPartitionChanged(): boolean {
+    for (const reader of this.#drained.keys()) if (this.#scheduler.isReady(reader)) return true;
+    return false;
+  }
+
+  /** Runs passes until the fetch can complete or every partition is drained. */
+  async #readAvailable(): Promise<void> {
+    this.#drained.clear();
+    for (let readers = this.#readers; readers.length > 0; ) {
+      await this.#pass(readers);
+      // A reader that awaits a leadership proof has not had its chance to read yet.
+      if (this.#proofs.length > 0) await Promise.all(this.#proofs.splice(0));
+      else if (this.#canComplete) return;
+      readers = readers.filter(
+        (reader) => this.#remainingBytes(reader) > 0 && !this.#drained.has(reader),
+      );
+    }
+  }
+
+  async #pass(readers: readonly PartitionReader[]): Promise<void> {
+    for (const reader of readers) {
+      if (this.#mustReadAlone(reader)) await this.#finishDiskReads();
+      this.#context.signal.throwIfAborted();
+      for (let hasMore = true; hasMore && this.#scheduler.hasMemory; ) hasMore = this.#step(reader);
+      if (this.#diskReads.length >= maxDiskReads) await this.#finishDiskReads();
+    }
+    await this.#finishDiskReads();
+  }
+
+  /**
+   * A read returns at least one batch, however large. If that batch might not fit, no other read
+   * may overlap with it: one of them would be wasted, and a busy partition would win every time.
+   */
+  #mustReadAlone(next: PartitionReader): boolean {
+    const freeBytes = this.#hardBytes - this.#bytes - this.#reservedBytes;
+    const mayNotFit = ({ topic }: PartitionReader): boolean => topic.maxBatchBytes > freeBytes;
+    return this.#diskReads.some(({ reader }) => mayNotFit(reader) || mayNotFit(next));
+  }
+
+  /** Takes just one result per reader, which leaves space for the readers later in the pass. */
+  async #finishDiskReads(): Promise<void> {
+    while (this.#diskReads.length > 0) {
+      const reads = this.#diskReads.splice(0);
+      await Promise.all(reads.map(({ done }) => done));
+      this.#context.signal.throwIfAborted();
+      this.#reservedBytes = 0;
+      for (const { reader } of reads) {
+        this.#scheduler.dequeue(reader);
+        this.#step(reader);
+      }
+    }
+  }
+
+  /** Steps one reader. Returns whether it should be stepped again in this pass. */
+  #step(reader: PartitionReader): boolean {
+    const partitionBytes = this.#remainingBytes(reader);
+    const freeBytes = this.#softBytes - this.#bytes - this.#reservedBytes;
+    if (this.#hasOverflowed || partitionBytes <= 0 || freeBytes <= 0) return false;
+    const hasReservations = this.#reservedBytes > 0;
+    const hardBytes = this.#bytes === 0 ? Number.POSITIVE_INFINITY : this.#hardBytes - this.#bytes;
+    const step = this.#scheduler.step(reader, {
+      softBytes: Math.min(freeBytes, partitionBytes, limits.targetRpcMessageBytes),
+      hardBytes: hasReservations ? freeBytes : hardBytes,
+    });
+    switch (step.kind) {
+      case 'batches':
+        this.#addResult(reader, step.data, this.#retain(step.read, step.isFromDisk));
+        return !isLastReadOfPass(step.data, partitionBytes);
+      case 'failed':
+        this.#hasFailure = true;
+        this.#addResult(reader, step.data, []);
+        break;
+      case 'too-large':
+        if (hasReservations) {
+          // Retry after the disk reads, so that this batch does not take their space.
+          this.#reservedBytes += step.bytes;
+          this.#diskReads.push({ reader, done: Promise.resolve() });
+        } else this.#hasOverflowed = true;
+        break;
+      case 'wait':
+        this.#drained.set(reader, {
+          isBehind: step.isBehind,
+          highWatermark: reader.replica.highWatermark,
+        });
+        break;
+      case 'proving':
+        this.#proofs.push(step.done);
+        break;
+      case 'reading':
+        this.#reservedBytes += step.requestedBytes;
+        this.#diskReads.push({ reader, done: step.done });
+    }
+    return false;
+  }
+
+  /**
+   * Charges a read to the budget. A small one is copied: each of thousands would otherwise retain a
+   * whole read buffer or, from the tail cache, the request that produced it.
+   */
+  #retain(read: LogRead, isFromDisk: boolean): readonly Buffer[] {
+    const memory = retainedBytes(read.buffers);
+    if (memory <= 2 * read.bytes) {
+      if (isFromDisk) this.#account.charge(memory);
+      return read.buffers;
+    }
+    const copies = copyTogether(read.buffers);
+    read.release();
+    this.#account.charge(read.bytes);
+    return copies;
+  }
+
+  #addResult(reader: PartitionReader, data: PartitionData, buffers: readonly Buffer[]): void {
+    const previous = this.#results.get(reader);
+    const batches = previous?.batches ?? [];
+    batches.push(...buffers);
+    this.#bytes += data.batchBytes;
+    const batchBytes = data.batchBytes + (previous?.batchBytes ?? 0);
+    this.#results.set(reader, { ...data, batches, batchBytes });
+  }
+
+  /** What is left of the partition's own limit. */
+  #remainingBytes(reader: PartitionReader): number {
+    return reader.isDone ? 0 : reader.maxBytes - (this.#results.get(reader)?.batchBytes ?? 0);
+  }
+
+  /** The high watermark may have advanced since the last read, so `caughtUp` is checked again. */
+  #finalResult(reader: PartitionReader): PartitionData {
+    const { highWatermark } = reader.replica;
+    const result = this.#results.get(reader);
+    if (result !== undefined) {
+      if (highWatermark <= result.highWatermark) return result;
+      return { ...result, highWatermark, caughtUp: result.caughtUp && reader.isDone };
+    }
+    const drained = this.#drained.get(reader);
+    if (drained?.isBehind === true) return reader.failedResult('NOT_CAUGHT_UP');
+    // A reader that was skipped because the response was full is not known to be at the end.
+    const isAtEnd = drained !== undefined && highWatermark <= drained.highWatermark;
+    return reader.emptyResult(isAtEnd || reader.isDone);
+  }
+}
+
+/**
+ * Whether another read would probably exceed the partition's limit: this one was offered all that
+ * remained and left batches behind, or returned a batch too large to fit twice. If `minBytes` needs
+ * the extra batch, a later pass reads it, after the other partitions have had their share.
+ */
+function isLastReadOfPass(
+  { caughtUp, batchBytes }: PartitionData,
+  partitionBytes: number,
+): boolean {
+  const maxReadBytes = limits.targetRpcMessageBytes;
+  return (
+    !caughtUp &&
+    (partitionBytes <= maxReadBytes ||
+      (batchBytes > maxReadBytes && 2 * batchBytes > partitionBytes))
+  );
+}

@@ -1,0 +1,108 @@
+import { offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Admission } from '../admission.ts';
+import {
+  type ClientStream,
+  errorToFailure,
+  type Failure,
+  type RequestContext,
+  type StreamSession,
+} from '../request.ts';
+import { DelayedFetch, type FetchLimits } from './delayed-fetch.ts';
+import { FetchSession, type FetchSessionRequest } from './fetch-session.ts';
+import {
+  type PartitionData,
+  type PartitionRead,
+  PartitionReader,
+  type ReaderDependencies,
+  type ReadLevel,
+} from './partition-reader.ts';
+
+export interface FetchApiOptions extends ReaderDependencies {
+  readonly admission: Admission;
+  readonly clock: Clock;
+}
+
+export interface FetchRequest extends FetchLimits {
+  readonly partitions: readonly PartitionRead[];
+  readonly level: ReadLevel;
+  readonly onDenied: DenialPolicy;
+}
+
+/** What fails when the client is not authorized to read one of the topics. */
+type DenialPolicy = 'fail-request' | 'fail-partition';
+
+/**
+ * The read path. Both kinds of fetch run a `PartitionReader` per partition on a `ReadScheduler`.
+ */
+export class FetchApi {
+  readonly #options: FetchApiOptions;
+
+  constructor(options: FetchApiOptions) {
+    this.#options = options;
+  }
+
+  /** Long-polls for records. Resolves to one result per requested partition, in request order. */
+  async fetch(context: RequestContext, request: FetchRequest): Promise<PartitionData[]> {
+    const { admission, clock } = this.#options;
+    const entries = request.partitions.map((read) =>
+      this.#openReader(context, read, request.level, request.onDenied),
+    );
+    const results = await new DelayedFetch(entries, request, context, admission.unsentReads).run(
+      clock,
+    );
+    admission.traffic.recordFetch(totalBatchBytes(results));
+    return results;
+  }
+
+  /** Opens a stream that pushes records under credit-based flow control. */
+  openSession(
+    context: RequestContext,
+    stream: ClientStream<readonly PartitionData[]>,
+  ): StreamSession<FetchSessionRequest> {
+    return new FetchSession(context, stream, {
+      admission: this.#options.admission,
+      openReader: (read, level) => this.#openReader(context, read, level, 'fail-partition'),
+    });
+  }
+
+  #openReader(
+    context: RequestContext,
+    read: PartitionRead,
+    level: ReadLevel,
+    onDenied: DenialPolicy,
+  ): PartitionReader | PartitionData {
+    const found = this.#options.partitions.find(read);
+    if (found.kind === 'failed') return unreadable(read, found.failure);
+    try {
+      this.#options.admission.authorize(context, 'consume', {
+        kind: 'topic',
+        name: found.topic.name,
+      });
+    } catch (error) {
+      if (onDenied === 'fail-request') throw error;
+      return unreadable(read, errorToFailure(error));
+    }
+    return new PartitionReader(found, read, level, this.#options);
+  }
+}
+
+export function totalBatchBytes(results: readonly PartitionData[]): number {
+  return results.reduce((sum, { batchBytes }) => sum + batchBytes, 0);
+}
+
+function unreadable(read: PartitionRead, failure: Failure): PartitionData {
+  return {
+    topicId: read.topicId,
+    partition: read.partition,
+    batches: [],
+    batchBytes: 0,
+    highWatermark: offset(0),
+    logStartOffset: offset(0),
+    nextOffset: read.offset,
+    nextEpoch: read.offsetEpoch,
+    caughtUp: false,
+    failure,
+    tag: read.tag,
+  };
+}

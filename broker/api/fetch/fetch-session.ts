@@ -1,0 +1,261 @@
+/**
+ * A streaming fetch: batches are pushed as the high watermark passes them, while the consumer has
+ * byte credit. Everything that becomes readable in one event-loop tick is sent in a few messages.
+ */
+
+import { retainedBytes, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import type { LogRead } from '../../storage/log/log-reader.ts';
+import type { Admission } from '../admission.ts';
+import type { PartitionRef } from '../hosted-partitions.ts';
+import {
+  bareResultBytes,
+  type ClientStream,
+  failureDetailBytes,
+  type RequestContext,
+  type StreamSession,
+} from '../request.ts';
+import {
+  type PartitionData,
+  type PartitionRead,
+  PartitionReader,
+  partitionOverheadBytes,
+  type ReadLevel,
+} from './partition-reader.ts';
+import { mayRead, ReadScheduler } from './read-scheduler.ts';
+
+export interface FetchSessionRequest {
+  /** Partitions to add. Adding one again moves its position. */
+  readonly start: readonly PartitionRead[];
+  readonly stop: readonly PartitionIdentity[];
+  /** Added to the remaining credit. */
+  readonly creditBytes: number;
+  /** Applies to partitions started from now on. Undefined keeps the current level. */
+  readonly level: ReadLevel | undefined;
+  /** Undefined keeps the current limit. */
+  readonly maxMessageBytes: number | undefined;
+}
+
+type PartitionIdentity = Pick<PartitionRef, 'topicId' | 'partition'>;
+
+export interface FetchSessionOptions {
+  readonly admission: Admission;
+  /** Returns an authorized reader, or the failure that prevents reading the partition. */
+  readonly openReader: (read: PartitionRead, level: ReadLevel) => PartitionReader | PartitionData;
+}
+
+interface Message {
+  readonly partitions: PartitionData[];
+  readonly reads: LogRead[];
+  diskBytes: number;
+}
+
+export class FetchSession implements StreamSession<FetchSessionRequest> {
+  readonly #stream: ClientStream<readonly PartitionData[]>;
+  readonly #options: FetchSessionOptions;
+  readonly #scheduler: ReadScheduler;
+  readonly #scheduleSend: () => void;
+  readonly #readers = new Map<string, PartitionReader>();
+  /** Readers whose consumer already knows that it has reached the high watermark. */
+  readonly #reportedCaughtUp = new Set<PartitionReader>();
+  /** Final results of failed or empty reads. They need no credit, and get their own messages. */
+  readonly #notices: PartitionData[] = [];
+  readonly #partitionCount: BudgetAccount;
+  /** Disk bytes in queued messages. The scheduler has its own account for those not yet in one. */
+  readonly #unsent: BudgetAccount;
+  /** Memory that queued batches retain beyond their own size, such as their produce requests. */
+  #overheadBytes = 0;
+  #creditBytes = 0;
+  #level: ReadLevel = 'session';
+  #maxMessageBytes: number = limits.maxClientMessageBytes;
+  #canSend = true;
+  /** Set while a memory limit blocks reading, until one of this session's messages is sent. */
+  #isThrottled = false;
+  /** Set when no more credit or partitions will arrive. */
+  #isEnding = false;
+  #isClosed = false;
+
+  constructor(
+    context: RequestContext,
+    stream: ClientStream<readonly PartitionData[]>,
+    options: FetchSessionOptions,
+  ) {
+    const { unsentReads, sessionPartitions } = options.admission;
+    this.#stream = stream;
+    this.#options = options;
+    this.#partitionCount = sessionPartitions.open(context.connection);
+    this.#unsent = unsentReads.open(context.connection);
+    this.#scheduleSend = oncePerTick(context, () => this.#sendAvailable());
+    this.#scheduler = new ReadScheduler(
+      unsentReads,
+      unsentReads.open(context.connection),
+      this.#scheduleSend,
+    );
+  }
+
+  onRequest(request: FetchSessionRequest): void {
+    this.#level = request.level ?? this.#level;
+    // Leave space for the header of the last partition in a message.
+    if (request.maxMessageBytes !== undefined)
+      this.#maxMessageBytes = Math.max(1, request.maxMessageBytes - partitionOverheadBytes);
+    this.#creditBytes += request.creditBytes;
+    for (const partition of request.stop) this.#stop(partition);
+    for (const read of request.start) this.#start(read);
+    this.#countPartitions();
+    checkPartitionLimit('fetch stream', this.#partitionCount.used, limits.maxReadPartitions);
+    checkPartitionLimit(
+      'connection',
+      this.#partitionCount.connectionUsed,
+      limits.maxConnectionReadPartitions,
+    );
+    this.#scheduleSend();
+  }
+
+  onDrain(): void {
+    this.#canSend = true;
+    this.#scheduleSend();
+  }
+
+  onEnd(): void {
+    this.#isEnding = true;
+    this.#scheduleSend();
+  }
+
+  onStopping(): void {
+    this.onEnd();
+  }
+
+  onClose(): void {
+    this.#isClosed = true;
+    this.#scheduler.close();
+    this.#readers.clear();
+    this.#reportedCaughtUp.clear();
+    this.#partitionCount.close();
+    this.#unsent.close();
+    this.#stream.end();
+  }
+
+  #start(read: PartitionRead): void {
+    const reader = this.#options.openReader(read, this.#level);
+    if (!(reader instanceof PartitionReader)) {
+      this.#notices.push(reader);
+      return;
+    }
+    const partition = { topicId: reader.topic.topicId, partition: reader.replica.partition };
+    this.#stop(partition);
+    if (reader.isDone) {
+      this.#notices.push(reader.emptyResult(false));
+      return;
+    }
+    this.#readers.set(toKey(partition), reader);
+    this.#scheduler.add(reader);
+  }
+
+  #stop(partition: PartitionIdentity): void {
+    const key = toKey(partition);
+    const reader = this.#readers.get(key);
+    if (reader === undefined) return;
+    this.#readers.delete(key);
+    this.#reportedCaughtUp.delete(reader);
+    this.#scheduler.remove(reader);
+  }
+
+  /** Notices count too, because they pile up while the consumer is not reading. */
+  #countPartitions(): void {
+    this.#partitionCount.set(this.#readers.size + this.#notices.length);
+  }
+
+  #sendAvailable(): void {
+    while (!this.#isClosed && this.#canSend) {
+      this.#isThrottled =
+        !mayRead(this.#options.admission.unsentReads, this.#unsent) ||
+        this.#overheadBytes > limits.maxRpcStreamBufferBytes;
+      if (this.#isThrottled) return;
+      const targetBytes = Math.min(limits.targetRpcMessageBytes, this.#maxMessageBytes);
+      const message =
+        this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);
+      this.#countPartitions();
+      if (message.partitions.length > 0) this.#send(message);
+      else if (this.#notices.length === 0) {
+        if (this.#isEnding && (this.#creditBytes <= 0 || this.#readers.size === 0))
+          this.#stream.end();
+        return;
+      }
+    }
+  }
+
+  /** Takes as many notices as fit, and at least one. */
+  #takeNotices(targetBytes: number): Message {
+    let bytes = 0;
+    const overflowAt = this.#notices.findIndex(({ failure }) => {
+      bytes += bareResultBytes + failureDetailBytes(failure);
+      return bytes > targetBytes;
+    });
+    const count = overflowAt < 0 ? this.#notices.length : Math.max(1, overflowAt);
+    return { partitions: this.#notices.splice(0, count), reads: [], diskBytes: 0 };
+  }
+
+  /** Fills one message from the runnable readers. */
+  #readMessage(targetBytes: number): Message {
+    const message: Message = { partitions: [], reads: [], diskBytes: 0 };
+    let batchBytes = 0;
+    for (const reader of this.#scheduler.runnable()) {
+      const usedBytes = batchBytes + message.partitions.length * partitionOverheadBytes;
+      if (usedBytes >= targetBytes || this.#creditBytes <= 0) break;
+      const step = this.#scheduler.step(reader, {
+        softBytes: Math.min(targetBytes - usedBytes, this.#creditBytes),
+        hardBytes: usedBytes === 0 ? Number.POSITIVE_INFINITY : this.#maxMessageBytes - usedBytes,
+      });
+      // The batch that did not fit starts the next message.
+      if (step.kind === 'too-large') break;
+      if (step.kind === 'batches') {
+        this.#addResult(message, reader, step.data);
+        message.reads.push(step.read);
+        if (step.isFromDisk) message.diskBytes += retainedBytes(step.read.buffers);
+        batchBytes += step.data.batchBytes;
+        this.#creditBytes -= step.data.batchBytes;
+        this.#options.admission.traffic.recordFetch(step.data.batchBytes);
+        if (reader.isDone) this.#stop(step.data);
+      } else if (step.kind === 'failed') {
+        this.#notices.push(step.data);
+        this.#stop(step.data);
+      } else if (step.kind === 'wait' && !step.isBehind && !this.#reportedCaughtUp.has(reader)) {
+        this.#addResult(message, reader, reader.emptyResult(true));
+      }
+    }
+    return message;
+  }
+
+  #addResult(message: Message, reader: PartitionReader, data: PartitionData): void {
+    message.partitions.push(data);
+    if (data.caughtUp) this.#reportedCaughtUp.add(reader);
+    else this.#reportedCaughtUp.delete(reader);
+  }
+
+  #send({ partitions, reads, diskBytes }: Message): void {
+    const overheadBytes = retainedOverhead(reads.flatMap((read) => read.buffers));
+    this.#overheadBytes += overheadBytes;
+    this.#unsent.charge(diskBytes);
+    this.#canSend = this.#stream.send(partitions, () => {
+      for (const read of reads) read.release();
+      this.#overheadBytes -= overheadBytes;
+      this.#unsent.release(diskBytes);
+      if (this.#isThrottled) this.#scheduleSend();
+    });
+  }
+}
+
+function toKey({ topicId, partition }: PartitionIdentity): string {
+  return `${topicId}/${partition}`;
+}
+
+function checkPartitionLimit(scope: string, count: number, max: number): void {
+  if (count <= max) return;
+  throw new HighwaterError(
+    'OVERLOADED',
+    `this ${scope} reads ${count} partitions; expected at most ${max}`,
+  );
+}

@@ -1,0 +1,319 @@
+/** One consumer's cursor in one partition. It never blocks: `step` says what to wait for. */
+
+import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
+import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
+import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import type { Position } from '../../replication/core/reading.ts';
+import type { Partition } from '../../replication/partition.ts';
+import type { LogRead } from '../../storage/log/log-reader.ts';
+import {
+  type HostedPartition,
+  type HostedPartitions,
+  type HostedTopic,
+  type PartitionRef,
+  withLeaderHint,
+} from '../hosted-partitions.ts';
+import { createFailure, errorToFailure, type Failure } from '../request.ts';
+import type { LeadershipProver, PendingProof } from './leadership-prover.ts';
+
+/**
+ * - `any`: whatever this replica has below its high watermark.
+ * - `session`: nothing older than the request's `token`.
+ * - `leader`: also requires this replica to be the leader.
+ * - `linearizable`: also confirms the leadership with the controllers.
+ */
+export type ReadLevel = 'any' | 'session' | 'leader' | 'linearizable';
+
+export function requiresLeader(level: ReadLevel): boolean {
+  return level === 'leader' || level === 'linearizable';
+}
+
+/** An offset and the leader epoch of the record before it. Epoch 0 means unknown. */
+export interface OffsetAndEpoch {
+  readonly offset: Offset;
+  readonly leaderEpoch: LeaderEpoch;
+}
+
+export interface PartitionRead extends PartitionRef {
+  readonly offset: Offset;
+  /** The leader epoch of the record before `offset`, to detect truncation. 0 means unknown. */
+  readonly offsetEpoch?: LeaderEpoch | undefined;
+  /** The newest position that the client's session has seen. */
+  readonly token?: OffsetAndEpoch | undefined;
+  /** The exclusive end of a bounded read, and the leader epoch of the record before it. */
+  readonly endOffset?: Offset | undefined;
+  readonly endEpoch?: LeaderEpoch | undefined;
+  /** A soft limit for this partition. 0 means none. */
+  readonly maxBytes: number;
+  /** Echoed in every result, so that a client can discard results from before a seek. */
+  readonly tag?: number | undefined;
+}
+
+export interface PartitionData {
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+  /** Whole record batches as stored. They must not be modified. */
+  readonly batches: readonly Buffer[];
+  readonly batchBytes: number;
+  readonly highWatermark: Offset;
+  readonly logStartOffset: Offset;
+  /** The `offset` and `offsetEpoch` for the next read. */
+  readonly nextOffset: Offset;
+  readonly nextEpoch: LeaderEpoch | undefined;
+  /** Whether the read has reached the high watermark or its `endOffset`. */
+  readonly caughtUp: boolean;
+  readonly failure?: Failure;
+  readonly tag: number | undefined;
+}
+
+/** The response space reserved per partition besides its batches. It also covers most failures. */
+export const partitionOverheadBytes = 256;
+
+export type ReadStep =
+  /** At least one batch. Release `read` once its buffers are known to be unreferenced. */
+  | {
+      readonly kind: 'batches';
+      readonly data: PartitionData;
+      readonly read: LogRead;
+      readonly isFromDisk: boolean;
+    }
+  /**
+   * Nothing to read yet. `isBehind` means that the replica lags behind what the client has seen.
+   */
+  | { readonly kind: 'wait'; readonly isBehind: boolean }
+  /** A leadership proof is in flight. Step again after `done`. */
+  | ({ readonly kind: 'proving' } & PendingProof)
+  /** A disk read is in flight. Step again after `done`, which resolves to the memory it holds. */
+  | { readonly kind: 'reading'; readonly done: Promise<number>; readonly requestedBytes: number }
+  /** The next batch exceeds the hard limit. The reader keeps it for the next step. */
+  | { readonly kind: 'too-large'; readonly bytes: number }
+  | { readonly kind: 'failed'; readonly data: PartitionData };
+
+export interface StepLimits {
+  /** Exceeded only by a single larger batch. */
+  readonly softBytes: number;
+  /** Never exceeded. A log may hold batches larger than the topic's current limit. */
+  readonly hardBytes: number;
+}
+
+export interface ReaderDependencies {
+  readonly partitions: HostedPartitions;
+  readonly prover: LeadershipProver;
+}
+
+export class PartitionReader {
+  readonly topic: HostedTopic;
+  readonly replica: Partition;
+  readonly maxBytes: number;
+  readonly #request: PartitionRead;
+  readonly #level: ReadLevel;
+  readonly #dependencies: ReaderDependencies;
+  #nextOffset: Offset;
+  /** The leader epoch of the record before `#nextOffset`, if known. */
+  #epoch: LeaderEpoch | undefined;
+  /** Set when the requested end offset lies inside the next batch. */
+  #isOnLastBatch = false;
+  /** The outcome of the last asynchronous step, for the next step to return. */
+  #prefetched: LogRead | undefined;
+  #failure: Failure | undefined;
+  #truncationCount = 0;
+  /** A linearizable read proves leadership once, before its first batch. */
+  #isProved = false;
+
+  constructor(
+    { topic, replica }: HostedPartition,
+    request: PartitionRead,
+    level: ReadLevel,
+    dependencies: ReaderDependencies,
+  ) {
+    this.topic = topic;
+    this.replica = replica;
+    this.maxBytes = request.maxBytes === 0 ? Number.POSITIVE_INFINITY : request.maxBytes;
+    this.#request = request;
+    this.#level = level;
+    this.#dependencies = dependencies;
+    this.#nextOffset = request.offset;
+    this.#epoch = request.offsetEpoch === 0 ? undefined : request.offsetEpoch;
+  }
+
+  /** True once a bounded read has reached its end offset. */
+  get isDone(): boolean {
+    return this.#request.endOffset !== undefined && this.#nextOffset >= this.#request.endOffset;
+  }
+
+  /** Tries to read at least one batch. */
+  step(limits: StepLimits): ReadStep {
+    if (this.#truncationCount !== this.replica.truncationCount) this.#discardPrefetched();
+    if (requiresLeader(this.#level) && !this.replica.isLeader)
+      return this.#fail(
+        this.#createFailure('NOT_LEADER', this.#dependencies.partitions.leaderHint(this.#request)),
+      );
+    if (this.#failure !== undefined) return this.#fail(this.#failure);
+    if (this.#level === 'linearizable' && !this.#isProved) return this.#prove();
+    const verdict = this.replica.decideRead({
+      offset: this.#nextOffset,
+      position: toPosition(this.#nextOffset, this.#epoch),
+      token: this.#token(),
+      end: toPosition(this.#request.endOffset, this.#request.endEpoch),
+    });
+    switch (verdict.kind) {
+      case 'serve':
+        return this.#read(verdict, limits);
+      case 'wait':
+        return verdict;
+      case 'rejected':
+        return this.#fail(this.#explainRejection(verdict.code));
+      case 'position-lost': {
+        const divergedAt = this.#earliestDivergence(verdict.divergedAt);
+        return this.#fail(this.#createFailure('POSITION_LOST', { divergedAt }));
+      }
+    }
+  }
+
+  /** A result without batches that reports the reader's position. */
+  emptyResult(isCaughtUp: boolean): PartitionData {
+    return this.#result([], 0, isCaughtUp);
+  }
+
+  failedResult(code: ErrorCode): PartitionData {
+    return { ...this.emptyResult(false), failure: this.#createFailure(code) };
+  }
+
+  #read(
+    range: { readonly from: Offset; readonly upTo: Offset },
+    { softBytes, hardBytes }: StepLimits,
+  ): ReadStep {
+    const prefetched = this.#prefetched;
+    this.#prefetched = undefined;
+    const { endOffset = range.upTo } = this.#request;
+    const below = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
+    const maxBytes = Math.min(softBytes, this.maxBytes);
+    const read = prefetched ?? this.replica.log.borrow(range.from, { maxBytes, below });
+    if (read instanceof Promise)
+      return { kind: 'reading', done: this.#awaitDisk(read), requestedBytes: maxBytes };
+    if (read.bytes === 0) {
+      if (below >= range.upTo) return { kind: 'wait', isBehind: false };
+      // The end offset is inside the next batch, so read exactly that batch.
+      this.#isOnLastBatch = true;
+      return this.#read(range, { softBytes: 1, hardBytes });
+    }
+    if (read.bytes > hardBytes) {
+      this.#prefetched = read;
+      return { kind: 'too-large', bytes: read.bytes };
+    }
+    this.#nextOffset = read.endOffset;
+    this.#epoch = this.replica.epochAt((read.endOffset - 1) as Offset) ?? this.#epoch;
+    const data = this.#result(
+      read.buffers,
+      read.bytes,
+      read.endOffset >= range.upTo || this.isDone,
+    );
+    return { kind: 'batches', data, read, isFromDisk: prefetched !== undefined };
+  }
+
+  async #awaitDisk(reading: Promise<LogRead>): Promise<number> {
+    try {
+      this.#prefetched = await reading;
+      return retainedBytes(this.#prefetched.buffers);
+    } catch (error) {
+      this.#failure = errorToFailure(error);
+      return 0;
+    }
+  }
+
+  /** After a truncation, the same offsets may hold different records. */
+  #discardPrefetched(): void {
+    this.#prefetched?.release();
+    this.#prefetched = undefined;
+    this.#failure = undefined;
+    this.#truncationCount = this.replica.truncationCount;
+  }
+
+  #prove(): ReadStep {
+    const { done, cancel } = this.#dependencies.prover.prove(this.replica);
+    return { kind: 'proving', done: this.#awaitProof(done), cancel };
+  }
+
+  async #awaitProof(proof: Promise<void>): Promise<void> {
+    try {
+      await proof;
+      this.#isProved = true;
+    } catch (error) {
+      this.#failure = errorToFailure(
+        withLeaderHint(error, this.#dependencies.partitions, this.#request),
+      );
+    }
+  }
+
+  #token(): Position | undefined {
+    const { token } = this.#request;
+    return this.#level === 'any' ? undefined : toPosition(token?.offset, token?.leaderEpoch);
+  }
+
+  /**
+   * The session token may have diverged even earlier. The client has not read the records there.
+   */
+  #earliestDivergence(divergedAt: Offset): Offset {
+    const verdict = this.replica.decideRead({
+      offset: this.#nextOffset,
+      position: undefined,
+      token: this.#token(),
+    });
+    const isEarlier = verdict.kind === 'position-lost' && verdict.divergedAt < divergedAt;
+    return isEarlier ? verdict.divergedAt : divergedAt;
+  }
+
+  /** A replica also reports SHUTTING_DOWN when its topic is deleted or it is reassigned away. */
+  #explainRejection(code: ErrorCode): Failure {
+    if (code !== 'SHUTTING_DOWN') return this.#createFailure(code);
+    const { topicId, name: topic } = this.topic;
+    const found = this.#dependencies.partitions.find({
+      topicId,
+      topic,
+      partition: this.replica.partition,
+    });
+    return found.kind === 'failed' ? found.failure : this.#createFailure(code);
+  }
+
+  #createFailure(code: ErrorCode, facts: ErrorFacts = {}): Failure {
+    const { log, highWatermark } = this.replica;
+    return createFailure(code, {
+      facts: { ...facts, offset: this.#nextOffset, logStartOffset: log.startOffset, highWatermark },
+    });
+  }
+
+  #fail(failure: Failure): ReadStep {
+    return { kind: 'failed', data: { ...this.emptyResult(false), failure } };
+  }
+
+  #result(batches: readonly Buffer[], batchBytes: number, isCaughtUp: boolean): PartitionData {
+    return {
+      topicId: this.topic.topicId,
+      partition: this.replica.partition,
+      batches,
+      batchBytes,
+      highWatermark: this.replica.highWatermark,
+      logStartOffset: this.replica.log.startOffset,
+      nextOffset: this.#nextOffset,
+      nextEpoch: this.#epoch ?? this.#committedEpoch(),
+      caughtUp: isCaughtUp && (this.isDone || this.replica.isHighWatermarkCurrent),
+      tag: this.#request.tag,
+    };
+  }
+
+  /**
+   * Clients send this epoch back. An uncommitted one could change, and would then look like loss.
+   */
+  #committedEpoch(): LeaderEpoch | undefined {
+    if (this.#nextOffset > this.replica.highWatermark) return undefined;
+    return this.replica.epochAt((this.#nextOffset - 1) as Offset);
+  }
+}
+
+function toPosition(
+  offset: Offset | undefined,
+  epoch: LeaderEpoch | undefined,
+): Position | undefined {
+  return offset === undefined || epoch === undefined ? undefined : { offset, epoch };
+}

@@ -1,0 +1,344 @@
+/**
+ * Consumer group operations. They validate and authorize a request, then call the group's shard.
+ */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import {
+  emptyGroup,
+  type GroupPhase,
+  type GroupState,
+  groupPhase,
+  type PartitionId,
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+} from '../../coordinator/group/core/group-state.ts';
+import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
+import type { Commit } from '../../coordinator/group/core/offsets.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupShard } from '../../coordinator/group/group-shard.ts';
+import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
+import { measurementDeadline } from '../../replication/lag-measurement.ts';
+import type { Operation } from '../../security/authorizer.ts';
+import type { Admission } from '../admission.ts';
+import { checkClientName } from '../admission.ts';
+import type { ControllerGateway } from '../controller-gateway.ts';
+import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
+import { type HostedPartitions, noTopicId, type PartitionRef } from '../hosted-partitions.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
+import {
+  type ClientStream,
+  createFailure,
+  type Failure,
+  type RequestContext,
+  type StreamSession,
+} from '../request.ts';
+import { measureGroupLag, type PartitionLag, snapshotPositions } from './group-lag.ts';
+import { type MemberRequest, type MemberResponse, MemberStream } from './member-stream.ts';
+import {
+  type AssignedPartitions,
+  groupKeysByTopic,
+  resolveTopicId,
+  type TopicPartitions,
+  toPartitionKeys,
+} from './topic-partitions.ts';
+
+export interface GroupApiOptions {
+  readonly admission: Admission;
+  readonly coordinator: GroupCoordinator;
+  readonly metadata: MetadataSource;
+  readonly controller: ControllerGateway;
+  readonly partitions: HostedPartitions;
+  readonly clock: Clock;
+}
+
+export interface GroupChange {
+  readonly group: string;
+  /** If set, another attempt with the same ID is ignored once one has completed. */
+  readonly requestId?: string | undefined;
+}
+
+export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets'> {
+  readonly offsets: readonly GroupOffset[];
+}
+
+export interface GroupOffset extends PartitionRef {
+  /** The next record to process. A commit without it fails for this partition. */
+  readonly position?: OffsetAndEpoch | undefined;
+  /** Free-form text, like Kafka's commit metadata. */
+  readonly note: string;
+}
+
+export interface CommitResult extends PartitionId {
+  readonly failure?: Failure | undefined;
+}
+
+export interface FetchOffsetsRequest {
+  readonly group: string;
+  /** Undefined selects all committed offsets. */
+  readonly partitions: readonly TopicPartitions[] | undefined;
+  /** The latest generation that the client has seen, which detects a deposed coordinator. */
+  readonly generation: number;
+}
+
+export interface GroupPageRequest {
+  /** Lists the groups whose names sort after this one. */
+  readonly after: string;
+  /** 0 means no limit. */
+  readonly maxGroups: number;
+}
+
+export interface GroupList {
+  readonly groups: readonly { group: string; state: GroupPhase; members: number }[];
+  readonly hasMore: boolean;
+  /** The `__groups` partitions that other brokers coordinate. */
+  readonly leftOut: readonly number[];
+}
+
+export interface GroupDescription extends Pick<GroupState, 'group' | 'generation' | 'assignor'> {
+  readonly state: GroupPhase;
+  readonly members: readonly MemberDescription[];
+  readonly lags: readonly PartitionLag[];
+}
+
+interface MemberDescription extends Pick<JoinRequest, 'member' | 'instance' | 'clientHost'> {
+  /** The target assignment. It differs from `owned` during a rebalance. */
+  readonly assigned: readonly AssignedPartitions[];
+  readonly owned: readonly AssignedPartitions[];
+}
+
+const maxNoteLength = 4_096;
+
+export class GroupApi {
+  readonly #options: GroupApiOptions;
+  readonly #completed = new CompletedRequests();
+  /**
+   * A description holds a row per partition while it waits for the disk, so few may run at once.
+   */
+  readonly #descriptions = new FairQueue<GroupShard>();
+
+  constructor(options: GroupApiOptions) {
+    this.#options = options;
+  }
+
+  async findCoordinator(context: RequestContext, group: string): Promise<CoordinatorAddress> {
+    this.#authorize(context, 'read', group);
+    return this.#options.coordinator.find(group);
+  }
+
+  /** Opens the stream on which one member joins, heartbeats and receives its assignments. */
+  openSession(
+    context: RequestContext,
+    stream: ClientStream<MemberResponse>,
+  ): StreamSession<MemberRequest> {
+    const authorize = (group: string): void => this.#authorize(context, 'consume', group);
+    return new MemberStream(stream, { ...this.#options, authorize });
+  }
+
+  /** Resolves to one result per offset, in request order. */
+  async commitOffsets(
+    context: RequestContext,
+    request: CommitOffsetsRequest,
+  ): Promise<CommitResult[]> {
+    const { metadata } = this.#options;
+    this.#authorize(context, 'consume', request.group);
+    const isUnknown = (ref: PartitionRef): boolean =>
+      lookupError(metadata.image, ref) !== undefined;
+    // The partition may have just been created. A member's commit is checked against its
+    // assignment.
+    if (request.member === '' && request.offsets.some(isUnknown)) {
+      await waitForLatestMetadata(this.#options, context);
+      // A client that has given up may have committed a newer offset since.
+      context.signal.throwIfAborted();
+    }
+    if (this.#completed.has(request))
+      return request.offsets.map(({ topicId, partition }) => ({ topicId, partition }));
+    const results = await this.#commit(request);
+    if (results.every(({ failure }) => failure === undefined)) this.#completed.add(request);
+    return results;
+  }
+
+  /** Partitions without a committed offset are omitted from the result. */
+  async fetchOffsets(
+    context: RequestContext,
+    request: FetchOffsetsRequest,
+  ): Promise<GroupOffset[]> {
+    const { group } = request;
+    this.#authorize(context, 'read', group);
+    const { image } = this.#options.metadata;
+    const requested = request.partitions && toPartitionKeys(image, request.partitions);
+    return this.#options.coordinator.shardFor(group).read(group, (state = emptyGroup(group)) => {
+      const { generation } = state;
+      if (request.generation > generation) {
+        const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
+        throw new HighwaterError('NOT_COORDINATOR', message, { facts: { generation } });
+      }
+      return [...(requested ?? committedKeys(image, state))].flatMap((key) => {
+        const committed = state.offsets.get(key);
+        if (committed === undefined) return [];
+        const { offset, leaderEpoch, note } = committed;
+        const { topicId, partition } = parsePartitionKey(key);
+        const topic = image.topics.get(topicId)?.name ?? '';
+        return { topicId, topic, partition, position: { offset, leaderEpoch }, note };
+      });
+    });
+  }
+
+  /** Lists the groups that this broker coordinates. */
+  async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
+    const { admission, coordinator } = this.#options;
+    admission.authorize(context, 'read', { kind: 'cluster' });
+    const leftOut = coordinator.ledElsewhere();
+    const summarize = (state: GroupState) => ({
+      group: state.group,
+      state: groupPhase(state),
+      members: state.members.size,
+    });
+    const lists = await Promise.all(coordinator.shards().map((shard) => shard.readAll(summarize)));
+    return { ...groupPage(lists.flat(), page), leftOut };
+  }
+
+  async describe(context: RequestContext, group: string): Promise<GroupDescription> {
+    const { coordinator, metadata, partitions, clock } = this.#options;
+    this.#authorize(context, 'read', group);
+    const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
+    return this.#descriptions.run(coordinator.shardFor(group), context, async () => {
+      // The shard may have been reloaded while this request was queued.
+      const snapshot = await coordinator
+        .shardFor(group)
+        .read(group, (state) => state && snapshotGroup(state, metadata.image));
+      if (snapshot === undefined) throw unknownGroup(group);
+      const { positions, ...description } = snapshot;
+      return {
+        ...description,
+        lags: await measureGroupLag(positions, metadata.image, partitions, deadline),
+      };
+    });
+  }
+
+  async delete(context: RequestContext, request: GroupChange): Promise<void> {
+    const { group } = request;
+    this.#authorize(context, 'consume', group);
+    if (this.#completed.has(request)) return;
+    const existed = await this.#options.coordinator.shardFor(group).delete(group);
+    this.#completed.add(request);
+    if (!existed) throw unknownGroup(group);
+  }
+
+  #authorize(context: RequestContext, operation: Operation, group: string): void {
+    checkClientName('group name', group, 1);
+    this.#options.admission.authorize(context, operation, { kind: 'group', name: group });
+  }
+
+  async #commit(request: CommitOffsetsRequest): Promise<CommitResult[]> {
+    const { coordinator, metadata, clock } = this.#options;
+    const { group, member, generation, sequence } = request;
+    const committedAtMs = Math.max(0, clock.wall());
+    const results: CommitResult[] = [];
+    const offsets = request.offsets.flatMap((entry, index) => {
+      const { partition, position } = entry;
+      const topicId = resolveTopicId(metadata.image, entry);
+      const code =
+        member === '' || topicId === undefined ? lookupError(metadata.image, entry) : undefined;
+      if (topicId === undefined || code !== undefined || position === undefined) {
+        const message =
+          'the commit has no position; expected the offset of the next record to process';
+        const failure =
+          code === undefined ? createFailure('INVALID_REQUEST', { message }) : createFailure(code);
+        results[index] = { topicId: entry.topicId, partition, failure };
+        return [];
+      }
+      const key = partitionKey(topicId, partitionNumber(partition));
+      return { index, partition: key, ...position, note: truncateNote(entry.note), committedAtMs };
+    });
+    const errors = await coordinator
+      .shardFor(group)
+      .commit(group, { member, generation, sequence, offsets });
+    offsets.forEach(({ index, partition }, position) => {
+      const code = errors[position];
+      results[index] = { ...parsePartitionKey(partition), failure: code && createFailure(code) };
+    });
+    return results;
+  }
+}
+
+/**
+ * Remembers completed commits and deletions by request ID. An earlier attempt may still be in the
+ * network, and must not be applied after its client has moved on (rule 6.11). Deadlines do not
+ * help, since they start on arrival. Memory is enough, because that attempt is bound to this
+ * process.
+ */
+class CompletedRequests {
+  /** Oldest first. */
+  readonly #keys = new Set<string>();
+
+  /** Throws if the request ID is malformed. */
+  has(request: GroupChange): boolean {
+    checkClientName('request ID', request.requestId ?? '', 0);
+    return this.#keys.has(this.#key(request));
+  }
+
+  add(request: GroupChange): void {
+    if (!request.requestId) return;
+    this.#keys.add(this.#key(request));
+    const [oldest = ''] = this.#keys;
+    if (this.#keys.size > limits.maxRememberedRequests) this.#keys.delete(oldest);
+  }
+
+  /** Includes the group, so that a client of one group cannot suppress changes to another. */
+  #key({ group, requestId = '' }: GroupChange): string {
+    return `${group}\n${requestId}`;
+  }
+}
+
+/** Returns one page of groups in name order. All groups of a broker may not fit in one message. */
+export function groupPage<Summary extends { readonly group: string }>(
+  all: readonly Summary[],
+  { after, maxGroups }: GroupPageRequest,
+): { groups: Summary[]; hasMore: boolean } {
+  const groups = all
+    .filter(({ group }) => group > after)
+    .sort((a, b) => (a.group < b.group ? -1 : 1));
+  const hasMore = maxGroups > 0 && groups.length > maxGroups;
+  return { groups: hasMore ? groups.slice(0, maxGroups) : groups, hasMore };
+}
+
+function snapshotGroup(state: GroupState, image: MetadataImage) {
+  const { group, generation, assignor } = state;
+  const members = Array.from(state.members.values(), (member) => ({
+    member: member.member,
+    instance: member.instance,
+    clientHost: member.clientHost,
+    assigned: groupKeysByTopic(image, member.target),
+    owned: groupKeysByTopic(image, member.held.keys()),
+  }));
+  const positions = snapshotPositions(state, image);
+  return { group, state: groupPhase(state), generation, assignor, members, positions };
+}
+
+function lookupError(image: MetadataImage, ref: PartitionRef): ErrorCode | undefined {
+  const topic = image.topics.get(resolveTopicId(image, ref) ?? noTopicId);
+  if (topic === undefined) return 'UNKNOWN_TOPIC';
+  return topic.partitions.has(ref.partition) ? undefined : 'UNKNOWN_PARTITION';
+}
+
+/** Offsets of deleted topics accumulate. They are left out if the response would be too large. */
+function committedKeys(image: MetadataImage, state: GroupState): PartitionKey[] {
+  const keys = [...state.offsets.keys()];
+  if (keys.length <= limits.maxReadPartitions) return keys;
+  return keys.filter((key) => image.topics.has(parsePartitionKey(key).topicId));
+}
+
+/** Copies through a buffer, because a V8 string slice would retain the whole original. */
+function truncateNote(note: string): string {
+  return note.length > maxNoteLength ? Buffer.from(note.slice(0, maxNoteLength)).toString() : note;
+}
+
+function unknownGroup(group: string): HighwaterError {
+  return new HighwaterError('UNKNOWN_GROUP', `group ${JSON.stringify(group)} does not exist`);
+}

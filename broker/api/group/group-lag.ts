@@ -1,0 +1,139 @@
+/** Measures consumer lag on the coordinator's own replicas, in records, bytes and time. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import {
+  type GroupState,
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+} from '../../coordinator/group/core/group-state.ts';
+import { topicCatalog } from '../../coordinator/group/subscriptions.ts';
+import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
+import type { Partition } from '../../replication/partition.ts';
+import { readDeleteHorizon } from '../../storage/cleaner/batch-rewrite.ts';
+import type { HostedPartitions, PartitionRef } from '../hosted-partitions.ts';
+
+/** The measurements are absent if this broker has no current replica, or ran out of time. */
+export interface PartitionLag extends PartitionRef {
+  /** The member that holds the partition, or empty. */
+  readonly member: string;
+  readonly committedOffset: Offset | undefined;
+  readonly highWatermark?: Offset;
+  readonly lagRecords?: number;
+  readonly lagBytes?: number | undefined;
+  /** The age of the batch that holds the first unprocessed record. */
+  readonly lagMs?: number | undefined;
+}
+
+interface GroupPosition extends Pick<PartitionLag, 'member' | 'committedOffset'> {
+  readonly key: PartitionKey;
+}
+
+/** Captures the group's position in every partition of its subscribed or committed topics. */
+export function snapshotPositions(group: GroupState, image: MetadataImage): GroupPosition[] {
+  const keys = new Set(group.offsets.keys());
+  const addTopic = (topicId: TopicId, partitions: number): void => {
+    for (let index = 0; index < partitions; index++) keys.add(partitionKey(topicId, index));
+  };
+  // Partitions without a commit have lag too, even in an empty group.
+  for (const topicId of new Set(Array.from(keys, (key) => parsePartitionKey(key).topicId)))
+    addTopic(topicId, image.topics.get(topicId)?.partitions.size ?? 0);
+  // Equal subscriptions resolve to the same array, so the set visits each only once.
+  const catalog = topicCatalog(image);
+  const subscribed = Array.from(group.members.values(), ({ subscription }) =>
+    catalog.resolve(subscription),
+  );
+  for (const topics of new Set(subscribed))
+    for (const { topicId, partitions } of topics) addTopic(topicId, partitions);
+  const owners = new Map<PartitionKey, string>();
+  for (const { member, held } of group.members.values())
+    for (const key of held.keys()) owners.set(key, member);
+  return Array.from(keys, (key) => ({
+    key,
+    committedOffset: group.offsets.get(key)?.offset,
+    member: owners.get(key) ?? '',
+  }));
+}
+
+/** Returns the lags, sorted by topic name and partition. */
+export async function measureGroupLag(
+  positions: readonly GroupPosition[],
+  image: MetadataImage,
+  partitions: Pick<HostedPartitions, 'replica'>,
+  deadline: MeasurementDeadline,
+): Promise<PartitionLag[]> {
+  const counted = positions.flatMap(({ key, committedOffset, member }) => {
+    const { topicId, partition } = parsePartitionKey(key);
+    const topic = image.topics.get(topicId)?.name;
+    // Committed offsets outlive a deleted topic.
+    if (topic === undefined) return [];
+    return withRecordLag(
+      { topicId, topic, partition, member, committedOffset },
+      partitions.replica(topicId, partition),
+    );
+  });
+  const lags = await measureLargestLags(
+    counted,
+    deadline,
+    ({ lagRecords = 0 }) => lagRecords,
+    (lag) =>
+      withByteAndTimeLag(lag, partitions.replica(lag.topicId, lag.partition), deadline.clock),
+  );
+  return lags.sort((a, b) =>
+    a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
+  );
+}
+
+function withRecordLag(lag: PartitionLag, replica: Partition | undefined): PartitionLag {
+  // A replica that is out of sync, or has an old high watermark, would understate the lag.
+  if (replica?.isInIsr !== true || !replica.isHighWatermarkCurrent) return lag;
+  const { highWatermark } = replica;
+  const from = Math.max(replica.log.startOffset, lag.committedOffset ?? 0);
+  if (from < highWatermark) return { ...lag, highWatermark, lagRecords: highWatermark - from };
+  return { ...lag, highWatermark, lagRecords: 0, lagBytes: 0, lagMs: 0 };
+}
+
+async function withByteAndTimeLag(
+  lag: PartitionLag,
+  replica: Partition | undefined,
+  clock: Clock,
+): Promise<PartitionLag> {
+  const { highWatermark, lagRecords = 0 } = lag;
+  if (replica === undefined || highWatermark === undefined) return lag;
+  const from = offset(highWatermark - lagRecords);
+  const [timestamp, lagBytes] = await Promise.all([
+    tryMeasure(() => batchTimestamp(replica, from, highWatermark)),
+    tryMeasure(() => replica.log.bytesBetween(from, highWatermark)),
+  ]);
+  const lagMs = timestamp === undefined ? undefined : Math.max(0, clock.wall() - timestamp);
+  return { ...lag, lagBytes, lagMs };
+}
+
+/** A corrupt or deleted range loses one measurement. The others are still valid. */
+async function tryMeasure(
+  measure: () => Promise<number | undefined> | number,
+): Promise<number | undefined> {
+  try {
+    return await measure();
+  } catch {
+    return undefined;
+  }
+}
+
+async function batchTimestamp(
+  replica: Partition,
+  from: Offset,
+  below: Offset,
+): Promise<number | undefined> {
+  const [buffer] = await replica.log.read(from, { maxBytes: 1, below });
+  const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
+  if (header?.kind !== 'batch') return undefined;
+  // Compaction stores the tombstone delete horizon in the base timestamp. Emptied batches keep it.
+  const isRewritten = readDeleteHorizon(header) !== undefined || header.recordCount === 0;
+  const timestamp = isRewritten ? header.maxTimestamp : header.baseTimestamp;
+  return timestamp < 0 ? undefined : timestamp;
+}

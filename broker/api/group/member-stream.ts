@@ -1,0 +1,173 @@
+/**
+ * Connects one group member's stream to its coordinator shard.
+ *
+ * At most one assignment is buffered for a member that is not reading. Each assignment is complete,
+ * so a newer one replaces it. Heartbeats get no response in the meantime.
+ */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupShard } from '../../coordinator/group/group-shard.ts';
+import type { MemberConnection } from '../../coordinator/group/member-sessions.ts';
+import { checkClientName } from '../admission.ts';
+import type { MetadataSource } from '../metadata-source.ts';
+import type { ClientStream, StreamSession } from '../request.ts';
+import {
+  type AssignedPartitions,
+  groupKeysByTopic,
+  type TopicPartitions,
+  toPartitionKeys,
+} from './topic-partitions.ts';
+
+export type MemberRequest =
+  | { readonly kind: 'join'; readonly group: string; readonly join: JoinRequest }
+  | OwnedPartitions
+  | { readonly kind: 'heartbeat' | 'leave' };
+
+/** The partitions that the member owns after applying the assignment of `generation`. */
+interface OwnedPartitions {
+  readonly kind: 'owned';
+  readonly generation: number;
+  readonly partitions: readonly TopicPartitions[];
+}
+
+export type MemberResponse =
+  | {
+      readonly kind: 'assignment';
+      readonly generation: number;
+      readonly partitions: readonly AssignedPartitions[];
+    }
+  | { readonly kind: 'heartbeat' };
+
+export interface MemberStreamOptions {
+  readonly coordinator: GroupCoordinator;
+  readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
+  /** Throws unless the client may consume in this group. */
+  authorize(group: string): void;
+}
+
+interface Membership {
+  readonly shard: GroupShard;
+  readonly group: string;
+  readonly member: string;
+  /** The latest ownership report. It is retried with each heartbeat until the shard accepts it. */
+  pendingReport: OwnedPartitions | undefined;
+  /** If set, only the shard may end the stream, because a clean end confirms the leave. */
+  isLeaving: boolean;
+}
+
+export class MemberStream implements StreamSession<MemberRequest> {
+  readonly #stream: ClientStream<MemberResponse>;
+  readonly #options: MemberStreamOptions;
+  #membership: Membership | undefined;
+  #canSend = true;
+  #bufferedAssignment: MemberResponse | undefined;
+
+  readonly #connection: MemberConnection = {
+    assign: (generation, assigned) => {
+      const partitions = groupKeysByTopic(this.#options.metadata.image, assigned.keys(), assigned);
+      const response = { kind: 'assignment', generation, partitions } as const;
+      if (this.#canSend) this.#send(response);
+      else this.#bufferedAssignment = response;
+    },
+    end: (error) => {
+      this.#membership = undefined;
+      if (error === undefined) this.#stream.end();
+      else this.#stream.cancel(error);
+    },
+  };
+
+  constructor(stream: ClientStream<MemberResponse>, options: MemberStreamOptions) {
+    this.#stream = stream;
+    this.#options = options;
+  }
+
+  onRequest(request: MemberRequest): void {
+    if (request.kind === 'join') return this.#join(request.group, request.join);
+    const membership = this.#membership;
+    if (membership === undefined) return;
+    const { shard, group, member } = membership;
+    switch (request.kind) {
+      case 'owned':
+        membership.pendingReport = request;
+        return this.#reportOwned(membership);
+      case 'heartbeat':
+        this.#reportOwned(membership);
+        return shard.heartbeat(group, member, () => {
+          if (this.#membership === membership && this.#canSend) this.#send({ kind: 'heartbeat' });
+        });
+      case 'leave':
+        membership.isLeaving = true;
+        return shard.leave(group, member);
+    }
+  }
+
+  onDrain(): void {
+    const buffered = this.#bufferedAssignment;
+    this.#canSend = true;
+    this.#bufferedAssignment = undefined;
+    if (buffered !== undefined) this.#send(buffered);
+  }
+
+  onEnd(): void {
+    if (this.#membership?.isLeaving !== true) this.#stream.end();
+  }
+
+  onClose(): void {
+    const membership = this.#membership;
+    this.#membership = undefined;
+    membership?.shard.disconnected(membership.group, membership.member, this.#connection);
+  }
+
+  #join(group: string, request: JoinRequest): void {
+    try {
+      const { member, subscription } = request;
+      this.#options.authorize(group);
+      this.#checkSameMember(group, member);
+      checkClientName('member ID', member, 0);
+      checkClientName('instance ID', request.instance, 0);
+      checkClientName('client host', request.clientHost, 0);
+      const shard = this.#options.coordinator.shardFor(group);
+      const topics = [...new Set(subscription.topics)].sort();
+      shard.join(
+        group,
+        { ...request, subscription: { ...subscription, topics } },
+        this.#connection,
+      );
+      this.#membership = { shard, group, member, pendingReport: undefined, isLeaving: false };
+    } catch (error) {
+      this.#stream.cancel(this.#redirectIfStale(HighwaterError.from(error)));
+    }
+  }
+
+  /** Assignments carry no member ID, so two members on one stream would apply each other's. */
+  #checkSameMember(group: string, member: string): void {
+    const current = this.#membership;
+    if (current === undefined || (current.group === group && current.member === member)) return;
+    const message = `this stream belongs to member "${current.member}" of group "${current.group}"; open one stream per member`;
+    throw new HighwaterError('INVALID_REQUEST', message);
+  }
+
+  /**
+   * A member retries a busy or loading coordinator. If that one is cut off, it would do so forever.
+   */
+  #redirectIfStale(error: HighwaterError): HighwaterError {
+    if (!error.retriable || !this.#options.metadata.isStale) return error;
+    const message = `this broker has lost contact with the controllers, and ${error.message}`;
+    return new HighwaterError('NOT_COORDINATOR', message, { cause: error });
+  }
+
+  #reportOwned(membership: Membership): void {
+    const { shard, group, member, pendingReport } = membership;
+    if (pendingReport === undefined) return;
+    const { generation } = pendingReport;
+    const partitions = toPartitionKeys(this.#options.metadata.image, pendingReport.partitions);
+    if (shard.reportOwned(group, { member, generation, partitions }))
+      membership.pendingReport = undefined;
+  }
+
+  #send(response: MemberResponse): void {
+    this.#canSend = this.#stream.send(response);
+  }
+}

@@ -1,0 +1,71 @@
+/** Converts between the per-topic partition lists of requests and the coordinator's flat keys. */
+
+import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { type PartitionNumber, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import {
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+} from '../../coordinator/group/core/group-state.ts';
+import { noTopicId, type TopicRef } from '../hosted-partitions.ts';
+
+export interface TopicPartitions extends TopicRef {
+  readonly partitions: readonly PartitionNumber[];
+}
+
+export interface AssignedPartitions extends TopicPartitions {
+  /** For each partition, the generation that assigned it. Empty where that does not apply. */
+  readonly given: readonly number[];
+}
+
+/** Returns undefined for an unknown topic name. A topic ID is not checked. */
+export function resolveTopicId(
+  image: MetadataImage,
+  { topicId, topic }: TopicRef,
+): TopicId | undefined {
+  return topicId === noTopicId ? topicNamed(image, topic)?.topicId : topicId;
+}
+
+/** Removes duplicates: one request byte lists a partition, but its result can take kilobytes. */
+export function toPartitionKeys(
+  image: MetadataImage,
+  topics: readonly TopicPartitions[],
+): Set<PartitionKey> {
+  // The decoder limits each list, but not their total.
+  const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
+  if (count > limits.maxReadPartitions) {
+    const message = `the request lists ${count} partitions; expected at most ${limits.maxReadPartitions}`;
+    throw new HighwaterError('INVALID_REQUEST', message);
+  }
+  const keys = new Set<PartitionKey>();
+  for (const topic of topics) {
+    const topicId = resolveTopicId(image, topic);
+    if (topicId === undefined) continue;
+    for (const partition of topic.partitions)
+      keys.add(partitionKey(topicId, partitionNumber(partition)));
+  }
+  return keys;
+}
+
+export function groupKeysByTopic(
+  image: MetadataImage,
+  keys: Iterable<PartitionKey>,
+  generations?: ReadonlyMap<PartitionKey, number>,
+): AssignedPartitions[] {
+  const byTopic = new Map<TopicId, { partitions: PartitionNumber[]; given: number[] }>();
+  for (const key of keys) {
+    const { topicId, partition } = parsePartitionKey(key);
+    const entry = byTopic.get(topicId) ?? { partitions: [], given: [] };
+    byTopic.set(topicId, entry);
+    entry.partitions.push(partition);
+    const generation = generations?.get(key);
+    if (generation !== undefined) entry.given.push(generation);
+  }
+  return Array.from(byTopic, ([topicId, entry]) => ({
+    topicId,
+    topic: image.topics.get(topicId)?.name ?? '',
+    ...entry,
+  }));
+}

@@ -1,0 +1,147 @@
+/**
+ * Resolves the partitions in a request to local replicas, or to errors that redirect the client.
+ */
+
+import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
+import { internalPrefix } from '../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
+import type { Partition } from '../replication/partition.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
+import { createFailure, type Failure } from './request.ts';
+
+/** Identifies a topic by `topicId`, or by its name if the ID is `noTopicId`. */
+export interface TopicRef {
+  readonly topicId: TopicId;
+  readonly topic: string;
+}
+
+export interface PartitionRef extends TopicRef {
+  readonly partition: PartitionNumber;
+}
+
+export const noTopicId = '' as TopicId;
+
+export interface HostedTopic {
+  readonly topicId: TopicId;
+  readonly name: string;
+  /** The topic's `max.message.bytes`. */
+  readonly maxBatchBytes: number;
+}
+
+export interface HostedPartition {
+  readonly kind: 'hosted';
+  readonly topic: HostedTopic;
+  readonly replica: Partition;
+}
+
+export interface HostedPartitions {
+  /** Returns the local replica, or a failure that explains why there is none. */
+  find(ref: PartitionRef): HostedPartition | { readonly kind: 'failed'; readonly failure: Failure };
+  /** A cheaper `find`, for callers that need no explanation. */
+  replica(topicId: TopicId, partition: PartitionNumber): Partition | undefined;
+  /** Error facts that point a client to the partition's current leader. */
+  leaderHint(ref: PartitionRef): Readonly<Record<string, string>>;
+}
+
+/** `replicas` returns undefined until the broker has caught up with the metadata. */
+export function hostedPartitions(
+  nodeId: NodeId,
+  image: () => MetadataImage,
+  replicas: () => Pick<ReplicaManager, 'find'> | undefined,
+): HostedPartitions {
+  return {
+    replica: (topicId, partition) => replicas()?.find(topicId, partition),
+    leaderHint: (ref) => leaderHint(image(), ref),
+    find(ref) {
+      const topic = lookUpTopic(image(), ref);
+      const replica = topic && replicas()?.find(topic.topicId, ref.partition);
+      if (topic === undefined || replica === undefined)
+        return {
+          kind: 'failed',
+          failure: explainMissing(nodeId, image(), ref, replicas() !== undefined),
+        };
+      const { topicId, name, settings } = topic;
+      return {
+        kind: 'hosted',
+        topic: { topicId, name, maxBatchBytes: settings.maxMessageBytes },
+        replica,
+      };
+    },
+  };
+}
+
+/** Adds the leader hint to a NOT_LEADER error. A replica does not know the leader's address. */
+export function withLeaderHint(
+  caught: unknown,
+  partitions: HostedPartitions,
+  ref: PartitionRef,
+): unknown {
+  if (!(caught instanceof HighwaterError) || caught.code !== 'NOT_LEADER') return caught;
+  return new HighwaterError(caught.code, caught.message, { facts: partitions.leaderHint(ref) });
+}
+
+/**
+ * Only brokers may create, write to or trim internal topics, which hold the coordinators' state.
+ */
+export function checkNotInternal(topic: string): void {
+  if (!topic.startsWith(internalPrefix)) return;
+  const message = `topic ${quoteName(topic)} is reserved: names starting with "${internalPrefix}" are for internal topics`;
+  throw new HighwaterError('INVALID_TOPIC', message);
+}
+
+/** The retriable error for a request that depends on a new leader's high watermark (rule B1.8). */
+export function highWatermarkUnknown(): HighwaterError {
+  return new HighwaterError(
+    'OFFSET_NOT_AVAILABLE',
+    'the new leader has not established its high watermark yet',
+  );
+}
+
+function lookUpTopic(image: MetadataImage, { topicId, topic }: TopicRef): TopicImage | undefined {
+  return topicId === noTopicId ? topicNamed(image, topic) : image.topics.get(topicId);
+}
+
+function leaderHint(image: MetadataImage, ref: PartitionRef): Record<string, string> {
+  const state = lookUpTopic(image, ref)?.partitions.get(ref.partition);
+  const facts: Record<string, string> = { revision: String(image.revision) };
+  if (state?.successor !== undefined) facts['successor'] = String(state.successor);
+  if (state?.leader === undefined) return facts;
+  facts['leader'] = String(state.leader);
+  facts['leaderEpoch'] = String(state.leaderEpoch);
+  const broker = image.brokers.get(state.leader);
+  if (broker !== undefined) facts['address'] = formatHostPort(broker);
+  return facts;
+}
+
+function explainMissing(
+  nodeId: NodeId,
+  image: MetadataImage,
+  ref: PartitionRef,
+  isCaughtUp: boolean,
+): Failure {
+  const facts = leaderHint(image, ref);
+  // A broker that is still replaying the metadata cannot know that a topic does not exist.
+  if (!isCaughtUp) return createFailure('LEADER_NOT_AVAILABLE', { facts });
+  const topic = lookUpTopic(image, ref);
+  if (topic === undefined) {
+    const message = `topic ${quoteName(ref.topic || ref.topicId)} does not exist`;
+    return createFailure('UNKNOWN_TOPIC', { message, facts });
+  }
+  const state = topic.partitions.get(ref.partition);
+  if (state === undefined) {
+    const message = `topic "${topic.name}" has partitions 0 to ${topic.partitions.size - 1}, not ${ref.partition}`;
+    return createFailure('UNKNOWN_PARTITION', { message, facts });
+  }
+  return createFailure(state.replicas.includes(nodeId) ? 'LEADER_NOT_AVAILABLE' : 'NOT_LEADER', {
+    facts,
+  });
+}
+
+/** Truncates first: a hostile name can fill a whole message, and escaping can grow it sixfold. */
+function quoteName(name: string): string {
+  const shown = name.slice(0, limits.maxTopicNameBytes);
+  return `${JSON.stringify(shown)}${shown.length < name.length ? '…' : ''}`;
+}

@@ -1,0 +1,234 @@
+/** Serves cluster metadata to clients, as a snapshot or as a stream of changes. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { type Revision, revision } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import type { Admission } from '../admission.ts';
+import type { ControllerGateway } from '../controller-gateway.ts';
+import {
+  brokerShuttingDown,
+  type MetadataSource,
+  waitForLatestMetadata,
+  waitForRevision,
+} from '../metadata-source.ts';
+import {
+  type ClientStream,
+  type RequestContext,
+  responseDeadline,
+  type StreamSession,
+} from '../request.ts';
+import {
+  type BrokerStatus,
+  deltaUpdate,
+  estimateUpdateBytes,
+  type MetadataUpdate,
+  snapshotUpdate,
+  splitUpdate,
+  type TopicFilter,
+} from './metadata-update.ts';
+
+export interface MetadataApiOptions {
+  readonly admission: Admission;
+  readonly metadata: MetadataSource;
+  readonly controller: ControllerGateway;
+  readonly clock: Clock;
+}
+
+export interface MetadataQuery {
+  /** Undefined selects all topics. */
+  readonly topics: readonly string[] | undefined;
+  /** Waits until this broker has reached the revision. */
+  readonly minRevision: Revision;
+  /** Waits until this broker has everything that the controllers committed before the request. */
+  readonly linearizable: boolean;
+}
+
+export interface MetadataSubscription {
+  /** Undefined selects all topics. */
+  readonly topics: readonly string[] | undefined;
+  /** The revision that the client already has, from any broker. */
+  readonly revision: Revision;
+  /** Whether the client can reassemble an update that is split across messages. */
+  readonly acceptsChunks: boolean;
+}
+
+/** The approximate heap overhead of one name in a topic filter. */
+const nameOverheadBytes = 64;
+
+export class MetadataApi {
+  readonly #options: MetadataApiOptions;
+
+  constructor(options: MetadataApiOptions) {
+    this.#options = options;
+  }
+
+  async get(context: RequestContext, query: MetadataQuery): Promise<MetadataUpdate> {
+    const { admission, metadata, clock } = this.#options;
+    admission.authorize(context, 'read', { kind: 'cluster' });
+    // The common case does not await, so that its work counts towards the listener's time slice.
+    if (query.linearizable || query.minRevision > metadata.image.revision) {
+      const deadlineMs = responseDeadline(context, clock);
+      if (query.linearizable) await waitForLatestMetadata(this.#options, context);
+      await waitForRevision(this.#options, query.minRevision, deadlineMs, context.signal);
+      // One revision wakes many requests, and each response visits every partition.
+      await yieldToEventLoop(context);
+      // A client that timed out has retried. Serving the old attempt would delay the new one.
+      context.signal.throwIfAborted();
+    }
+    return snapshotUpdate(
+      metadata.image,
+      query.topics && new Set(query.topics),
+      brokerStatus(metadata),
+    );
+  }
+
+  /** Opens a stream of updates. Each request on it replaces the subscription. */
+  openSession(
+    context: RequestContext,
+    stream: ClientStream<MetadataUpdate>,
+  ): StreamSession<MetadataSubscription> {
+    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    return new MetadataSession(context, stream, this.#options);
+  }
+}
+
+/**
+ * Resumes from the client's revision if that image is still cached, and starts with a snapshot
+ * otherwise. A slow client gets fewer updates but misses nothing: each covers all since the last.
+ */
+class MetadataSession implements StreamSession<MetadataSubscription> {
+  readonly #stream: ClientStream<MetadataUpdate>;
+  readonly #metadata: MetadataSource;
+  readonly #filterBytes: BudgetAccount;
+  readonly #unsent: BudgetAccount;
+  readonly #unwatch: () => void;
+  readonly #sendSoon: () => void;
+  #filter: TopicFilter;
+  /** The image that the next delta starts from. Undefined if the client needs a snapshot. */
+  #baseImage: MetadataImage | undefined;
+  #clientRevision = revision(0);
+  #sentStatus: BrokerStatus | undefined;
+  #isSubscribed = false;
+  #acceptsChunks = false;
+  #canSend = true;
+
+  constructor(
+    context: RequestContext,
+    stream: ClientStream<MetadataUpdate>,
+    { admission, metadata }: MetadataApiOptions,
+  ) {
+    this.#stream = stream;
+    this.#metadata = metadata;
+    this.#filterBytes = admission.metadataFilters.open(context.connection);
+    this.#unsent = admission.unsentMetadata.open(context.connection);
+    this.#sendSoon = oncePerTick(context, () => this.#sendUpdate());
+    this.#unwatch = metadata.watch(() => this.#schedule());
+  }
+
+  onRequest(request: MetadataSubscription): void {
+    this.#chargeFilter(request.topics ?? []);
+    const filter = request.topics && new Set(request.topics);
+    // The client's revision says nothing about topics that it has not been sent yet.
+    const hasAllTopics =
+      !this.#isSubscribed || (this.#baseImage !== undefined && isSubset(filter, this.#filter));
+    const clientImage = hasAllTopics ? this.#metadata.imageAt(request.revision) : undefined;
+    // An update may have crossed this request, and the client will apply it. A delta from the older
+    // revision would not remove topics that the crossing update added and that are gone by now.
+    const hasCrossed =
+      clientImage !== undefined && clientImage.revision < (this.#baseImage?.revision ?? 0);
+    if (!hasCrossed) this.#baseImage = clientImage;
+    this.#filter = filter;
+    this.#acceptsChunks = request.acceptsChunks;
+    this.#clientRevision = request.revision;
+    this.#sentStatus = undefined;
+    this.#isSubscribed = true;
+    this.#schedule();
+  }
+
+  onEnd(): void {
+    // A client that subscribes and half-closes keeps receiving updates.
+  }
+
+  onDrain(): void {
+    this.#canSend = true;
+    this.#schedule();
+  }
+
+  onClose(): void {
+    this.#unwatch();
+    this.#filterBytes.close();
+    this.#unsent.close();
+    this.#isSubscribed = false;
+    this.#stream.end();
+  }
+
+  #chargeFilter(topics: readonly string[]): void {
+    this.#filterBytes.set(topics.reduce((sum, name) => sum + nameOverheadBytes + name.length, 0));
+    const bytes = this.#filterBytes.connectionUsed;
+    if (bytes <= limits.maxRpcConnectionRequestBytes) return;
+    const message = `the topic names watched on this connection take ${bytes} bytes; expected at most ${limits.maxRpcConnectionRequestBytes}`;
+    throw new HighwaterError('OVERLOADED', message);
+  }
+
+  #schedule(): void {
+    if (this.#isSubscribed && this.#canSend) this.#sendSoon();
+  }
+
+  #sendUpdate(): void {
+    // A client that stayed through the shutdown grace period would not learn of the new leaders.
+    if (this.#metadata.isClosed) return this.#stream.cancel(brokerShuttingDown());
+    const { image } = this.#metadata;
+    const status = brokerStatus(this.#metadata);
+    const base = this.#baseImage;
+    const isClientAhead = this.#clientRevision > image.revision;
+    const isStatusSent =
+      status.stale === this.#sentStatus?.stale && status.controller === this.#sentStatus.controller;
+    if (!this.#isSubscribed || (isStatusSent && (image === base || isClientAhead))) return;
+    if (this.#unsent.connectionUsed >= limits.maxConnectionUpdateBytes) return this.#throttle();
+    // A delta cannot remove partitions from a topic, as recovery from a lost quorum may.
+    const update =
+      base === undefined || spansQuorumRecovery(base, image)
+        ? snapshotUpdate(image, this.#filter, status)
+        : deltaUpdate(base, image, this.#filter, status);
+    // A client that is ahead ignores this image, so it cannot be the base of a delta. That delta
+    // would miss topics that the client knows and that were deleted in between.
+    this.#baseImage = isClientAhead ? undefined : image;
+    this.#sentStatus = status;
+    for (const chunk of this.#acceptsChunks ? splitUpdate(update) : [update]) this.#send(chunk);
+  }
+
+  /**
+   * Handles a connection with too much unread metadata. A stream with queued updates waits for
+   * them, since cancelling would not free them. Any other has nothing to wake it, so it is
+   * cancelled.
+   */
+  #throttle(): void {
+    this.#canSend = false;
+    if (this.#unsent.used > 0) return;
+    const message = `this connection has ${this.#unsent.connectionUsed} bytes of unread metadata updates; expected less than ${limits.maxConnectionUpdateBytes}`;
+    this.#stream.cancel(new HighwaterError('OVERLOADED', message));
+  }
+
+  #send(update: MetadataUpdate): void {
+    const bytes = estimateUpdateBytes(update);
+    this.#unsent.charge(bytes);
+    this.#canSend = this.#stream.send(update, () => {
+      this.#unsent.release(bytes);
+      if (this.#unsent.used === 0 && !this.#canSend) this.onDrain();
+    });
+  }
+}
+
+function brokerStatus(metadata: MetadataSource): BrokerStatus {
+  return { stale: metadata.isStale, controller: metadata.activeController };
+}
+
+function isSubset(subset: TopicFilter, superset: TopicFilter): boolean {
+  if (superset === undefined) return true;
+  return subset !== undefined && [...subset].every((name) => superset.has(name));
+}

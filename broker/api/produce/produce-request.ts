@@ -1,0 +1,50 @@
+import type { Acks } from '../../../proto/model/acks.ts';
+import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import type { Receipt } from '../../replication/core/effects.ts';
+import type { PartitionRef } from '../hosted-partitions.ts';
+import type { Failure } from '../request.ts';
+
+export interface ProduceRequest {
+  /** A correlation ID, echoed in the response. */
+  readonly requestId: number;
+  readonly acks: Acks;
+  readonly timeoutMs: number;
+  readonly partitions: readonly PartitionWrite[];
+  /** The buffer that all encoded batches of this request are views of, for memory accounting. */
+  readonly payload: Buffer;
+}
+
+export interface PartitionWrite extends PartitionRef {
+  /**
+   * One encoded record batch, or records for the broker to encode. A listener that could not decode
+   * this partition's data passes the reason instead, which fails this partition only.
+   */
+  readonly data:
+    | Buffer
+    | { readonly records: readonly PlainRecord[] }
+    | { readonly invalid: string };
+  /** If set, the write fails unless the partition is in this leader epoch. */
+  readonly leaderEpoch?: LeaderEpoch | undefined;
+  /** If set, the write fails unless the log ends at exactly this offset. */
+  readonly expectedOffset?: Offset | undefined;
+}
+
+export interface PlainRecord {
+  readonly key?: Buffer | undefined;
+  readonly value?: Buffer | undefined;
+  readonly headers: readonly { readonly key: string; readonly value?: Buffer | undefined }[];
+  /** Defaults to the broker's wall clock. */
+  readonly timestamp?: number | undefined;
+}
+
+export interface ProduceResponse {
+  readonly requestId: number;
+  /** In request order. */
+  readonly partitions: readonly WriteResult[];
+}
+
+export type WriteResult = { readonly topicId: TopicId; readonly partition: PartitionNumber } & (
+  | { readonly receipt: Receipt; readonly failure?: undefined }
+  | { readonly failure: Failure }
+);

@@ -1,0 +1,104 @@
+import type { PendingWrites } from '../admission.ts';
+import type { ClientStream, StreamSession } from '../request.ts';
+import type { ProduceRequest, ProduceResponse } from './produce-request.ts';
+
+export type ProduceCallback = (response: ProduceResponse) => void;
+type Produce = (request: ProduceRequest, respond: ProduceCallback) => void;
+
+/** The stream pauses above this many unacknowledged bytes, and resumes at half of it. */
+const maxPendingBytes = 16 * 1024 * 1024;
+/** The approximate heap overhead of one decoded object. */
+const objectBytes = 128;
+
+/**
+ * Flow control for a stream of produce requests. The stream is paused while it has too many
+ * unacknowledged bytes, while the node has too many pending batches, or while the client is not
+ * reading responses.
+ *
+ * The stream ends cleanly only after every accepted request has completed, and accepts none after
+ * that. A producer can therefore treat requests without a response as not written.
+ */
+export class ProduceSession implements StreamSession<ProduceRequest> {
+  /** Cleared on close, because pending writes can outlive the connection by minutes. */
+  #stream: ClientStream<ProduceResponse> | undefined;
+  readonly #pendingWrites: PendingWrites;
+  readonly #produce: Produce;
+  #pendingBytes = 0;
+  #pendingRequests = 0;
+  #canSend = true;
+  #isPaused = false;
+  #isEnding = false;
+
+  constructor(
+    stream: ClientStream<ProduceResponse>,
+    pendingWrites: PendingWrites,
+    produce: Produce,
+  ) {
+    this.#stream = stream;
+    this.#pendingWrites = pendingWrites;
+    this.#produce = produce;
+  }
+
+  onRequest(request: ProduceRequest): void {
+    if (this.#hasEnded) return;
+    const bytes = estimateBytes(request);
+    // Read outside the callback, which would otherwise retain the request.
+    const wantsResponse = request.acks !== 'none';
+    this.#pendingBytes += bytes;
+    this.#pendingRequests++;
+    this.#produce(request, (response) => {
+      this.#pendingBytes -= bytes;
+      this.#pendingRequests--;
+      if (wantsResponse || response.partitions.some(({ failure }) => failure !== undefined))
+        this.#canSend = this.#stream?.send(response) ?? true;
+      this.#updateFlow();
+    });
+    this.#updateFlow();
+  }
+
+  onDrain(): void {
+    this.#canSend = true;
+    this.#updateFlow();
+  }
+
+  onEnd(): void {
+    this.#isEnding = true;
+    this.#updateFlow();
+  }
+
+  onStopping(): void {
+    this.onEnd();
+  }
+
+  onClose(): void {
+    this.#stream?.end();
+    this.#stream = undefined;
+  }
+
+  get #hasEnded(): boolean {
+    return this.#isEnding && this.#pendingRequests === 0;
+  }
+
+  #updateFlow(): void {
+    if (this.#stream === undefined) return;
+    if (this.#hasEnded) return this.#stream.end();
+    const isFull = this.#pendingBytes > (this.#isPaused ? maxPendingBytes / 2 : maxPendingBytes);
+    const shouldPause = !this.#canSend || isFull || this.#pendingWrites.shouldPause;
+    if (shouldPause === this.#isPaused) return;
+    this.#isPaused = shouldPause;
+    if (shouldPause) this.#stream.pause();
+    else this.#stream.resume();
+  }
+}
+
+function estimateBytes({ partitions, payload }: ProduceRequest): number {
+  let bytes = payload.length + objectBytes * (1 + partitions.length);
+  for (const { data } of partitions) {
+    if (!('records' in data)) continue;
+    for (const { key, value, headers } of data.records) {
+      bytes += objectBytes * (1 + headers.length) + (key?.length ?? 0) + (value?.length ?? 0);
+      for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
+    }
+  }
+  return bytes;
+}

@@ -1,0 +1,118 @@
+/** The types that all operations share: the request context, streams and per-partition failures. */
+
+import {
+  type ErrorCode,
+  type ErrorFacts,
+  type ErrorOutcome,
+  errorTable,
+  HighwaterError,
+} from '../../proto/model/errors.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Principal } from '../security/authorizer.ts';
+
+/** The client and lifetime of one request or stream. Created by `Admission.admit`. */
+export interface RequestContext {
+  readonly principal: Principal;
+  /** Identifies the client connection, for per-connection limits. */
+  readonly connection: string;
+  /** When the client stops waiting, on the scale of `clock.now()`. */
+  readonly deadlineMs: number;
+  /** Aborts when the client cancels, disconnects or reaches its deadline. */
+  readonly signal: AbortSignal;
+  /**
+   * Like `clock.soon`, but within the listener's time slice for clients. Use it for expensive work
+   * after a wait that may end for hundreds of requests at once.
+   */
+  readonly soon: (callback: () => void) => void;
+}
+
+/** When to stop waiting, so that a specific error reaches the client before its own deadline. */
+export function responseDeadline(
+  { deadlineMs }: Pick<RequestContext, 'deadlineMs'>,
+  clock: Clock,
+): number {
+  const nowMs = clock.now();
+  return nowMs + 0.9 * (deadlineMs - nowMs);
+}
+
+/** The listener's side of a long-lived exchange with a client. */
+export interface ClientStream<Response> {
+  /**
+   * Queues a response. Returns false if the send buffer is now full, until `onDrain`. Calls
+   * `onSent` once the response is no longer referenced, and never if the stream ends first.
+   */
+  send(response: Response, onSent?: () => void): boolean;
+  /** Stops reading requests, which applies backpressure to the client. */
+  pause(): void;
+  resume(): void;
+  /** Closes the stream cleanly, after the queued responses. */
+  end(): void;
+  cancel(error: HighwaterError): void;
+}
+
+/** The API's side of a long-lived exchange. The listener forwards the stream's events to it. */
+export interface StreamSession<Request> {
+  /** If this throws, the listener must cancel the stream with the error. */
+  onRequest(request: Request): void;
+  /** The client will send no more requests, but still reads responses. */
+  onEnd(): void;
+  /** The listener is shutting down. */
+  onStopping?(): void;
+  onDrain(): void;
+  /** Called exactly once, last. */
+  onClose(): void;
+}
+
+/**
+ * The failure of one partition in a request that otherwise succeeds. It is not an `Error`, because
+ * a request can fail for thousands of partitions and each stack trace is expensive.
+ */
+export interface Failure {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly maybeWritten: boolean;
+  readonly facts: ReadonlyMap<string, string>;
+}
+
+/** Creates a failure. The message and outcome default to those in the error table. */
+export function createFailure(
+  code: ErrorCode,
+  details: {
+    readonly message?: string;
+    readonly facts?: ErrorFacts;
+    readonly outcome?: ErrorOutcome;
+  } = {},
+): Failure {
+  const spec = errorTable[code];
+  return {
+    code,
+    message: details.message ?? spec.meaning,
+    maybeWritten: (details.outcome ?? spec.outcome) === 'maybe-written',
+    facts: new Map(Object.entries(details.facts ?? {}).map(([key, value]) => [key, String(value)])),
+  };
+}
+
+export function errorToFailure(caught: unknown): Failure {
+  const error = HighwaterError.from(caught);
+  return createFailure(error.code, error);
+}
+
+export function failureToError({ code, message, facts }: Failure): HighwaterError {
+  return new HighwaterError(code, message, { facts: Object.fromEntries(facts) });
+}
+
+/** Upper bound on the encoded size of a partition's result without batches or failure details. */
+export const bareResultBytes = 128;
+const factOverheadBytes = 8;
+
+/**
+ * The encoded size of a failure's message and facts. They contain names and addresses, which add up
+ * when a broker leads none of thousands of requested partitions.
+ */
+export function failureDetailBytes(failure: Failure | undefined): number {
+  if (failure === undefined) return 0;
+  let bytes = Buffer.byteLength(failure.message);
+  for (const [name, value] of failure.facts)
+    bytes += factOverheadBytes + name.length + Buffer.byteLength(value);
+  return bytes;
+}

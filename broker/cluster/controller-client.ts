@@ -1,0 +1,162 @@
+/** Sends the client API's requests to whichever controller is active, over the peer link. */
+
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { type ControlMethod, controlMethods } from '../../proto/link/control-methods.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { waitUntil } from '../../proto/runtime/wait-until.ts';
+import type {
+  AdminChange,
+  AdminChangeKind,
+  AdminChangeResult,
+  ControllerGateway,
+  ControllerWait,
+  EventCursor,
+  EventQuery,
+} from '../api/controller-gateway.ts';
+import type { MetadataSource } from '../api/metadata-source.ts';
+import { responseDeadline } from '../api/request.ts';
+import type { ControllerLinks } from './controller-links.ts';
+import { isTransient } from './controller-links.ts';
+import { EventJournalReader, type EventJournalSource } from './event-journal-reader.ts';
+
+export interface ControllerClientOptions {
+  readonly nodeId: NodeId;
+  readonly links: Pick<ControllerLinks, 'call'>;
+  readonly metadata: Pick<MetadataSource, 'activeController' | 'isClosed' | 'term' | 'watch'>;
+  readonly brokerEpoch: () => BrokerEpoch | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+const attemptTimeoutMs = 5_000;
+const eventPageTimeoutMs = 2_000;
+const retryDelayMs = 50;
+
+/** Forwarded changes are encoded as the messages of the public admin service. */
+const changeMethods: {
+  readonly [Kind in AdminChangeKind]: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>;
+} = adminService;
+
+export class ControllerClient implements ControllerGateway {
+  readonly #options: ControllerClientOptions;
+
+  constructor(options: ControllerClientOptions) {
+    this.#options = options;
+  }
+
+  async change<Kind extends AdminChangeKind>(
+    kind: Kind,
+    request: AdminChange<Kind>,
+    wait: ControllerWait,
+  ): Promise<AdminChangeResult<Kind>> {
+    const method = changeMethods[kind];
+    const requestId = request.requestId === '' ? this.#options.random.uuid() : request.requestId;
+    const message = {
+      path: method.path,
+      request: Buffer.concat(method.request.encode({ ...request, requestId })),
+    };
+    const { response } = await this.#callWithRetries(controlMethods.forward, message, wait);
+    return method.response.decode(response);
+  }
+
+  /** Creates a coordinator's topic. The controller picks the replication factor, up to three. */
+  createInternalTopic(
+    topic: Pick<AdminChange<'createTopic'>, 'name' | 'partitions' | 'config'>,
+  ): Promise<unknown> {
+    const defaults = { requestId: '', replicationFactor: 0, assignment: [], validateOnly: false };
+    const deadlineMs = this.#options.clock.now() + 2 * attemptTimeoutMs;
+    return this.change('createTopic', { ...topic, ...defaults }, { deadlineMs });
+  }
+
+  async committedRevision(wait: ControllerWait): Promise<Revision> {
+    return (await this.#callWithRetries(controlMethods.readCommitted, {}, wait)).revision;
+  }
+
+  async allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }> {
+    const { nodeId, links, metadata } = this.#options;
+    const active = metadata.activeController;
+    const brokerEpoch = this.#options.brokerEpoch();
+    if (active === undefined || brokerEpoch === undefined)
+      throw new HighwaterError(
+        'CONTROLLER_NOT_AVAILABLE',
+        'cannot allocate a producer ID: this broker has no contact with an active controller',
+      );
+    try {
+      return await links.call(
+        active,
+        controlMethods.allocateProducerIds,
+        { nodeId, brokerEpoch },
+        attemptTimeoutMs,
+      );
+    } catch (caught) {
+      const error = HighwaterError.from(caught);
+      if (error.code !== 'UNKNOWN_BROKER' && error.code !== 'STALE_BROKER_EPOCH') throw error;
+      // This broker was removed or replaced. A producer would treat these two codes as fatal.
+      throw new HighwaterError('BROKER_FENCED', `${error.message}; try another broker`, {
+        cause: error,
+      });
+    }
+  }
+
+  readEvents(query: EventQuery): EventCursor {
+    const { links, metadata } = this.#options;
+    const source: EventJournalSource = {
+      activeController: () => metadata.activeController,
+      term: () => metadata.term,
+      read: (node, request) =>
+        links.call(node, controlMethods.readEvents, request, eventPageTimeoutMs),
+    };
+    return new EventJournalReader(source, query, query.fromSequence);
+  }
+
+  /**
+   * Retries an idempotent request until a controller accepts or rejects it. It stops on abort: a
+   * cancelled request counts against no limit, and could be applied long after its client moved on.
+   */
+  async #callWithRetries<Request, Response>(
+    method: ControlMethod<Request, Response>,
+    request: Request,
+    wait: ControllerWait,
+  ): Promise<Response> {
+    const { clock, links, metadata } = this.#options;
+    const deadlineMs = responseDeadline(wait, clock);
+    let lastError: HighwaterError | undefined;
+    // Only a controller's decision settles this. The failure of a later attempt does not.
+    let mayBeApplied = false;
+    while (clock.now() < deadlineMs && !metadata.isClosed) {
+      wait.signal?.throwIfAborted();
+      const active = metadata.activeController;
+      if (active !== undefined) {
+        try {
+          return await links.call(
+            active,
+            method,
+            request,
+            Math.min(attemptTimeoutMs, deadlineMs - clock.now()),
+          );
+        } catch (caught) {
+          lastError = HighwaterError.from(caught);
+          mayBeApplied ||= lastError.mayHaveBeenApplied;
+          const isUnresolved = mayBeApplied && lastError.code === 'OVERLOADED';
+          if (!isUnresolved && !isTransient(lastError)) throw lastError;
+        }
+      }
+      // Back off, but retry immediately if another controller takes over.
+      await waitUntil(() => metadata.isClosed || (metadata.activeController ?? active) !== active, {
+        clock,
+        deadlineMs: clock.now() + retryDelayMs,
+        subscribe: (wake) => metadata.watch(wake),
+      });
+    }
+    throw new HighwaterError(
+      mayBeApplied ? 'OUTCOME_UNKNOWN' : 'CONTROLLER_NOT_AVAILABLE',
+      metadata.isClosed ? 'this broker is shutting down' : 'no active controller responded in time',
+      { cause: lastError },
+    );
+  }
+}

@@ -1,0 +1,51 @@
+/** Translates `GroupService` to the group API. */
+
+import type * as wire from '../../../proto/generated/highwater/v1/group.ts';
+import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import type { MemberRequest, MemberResponse } from '../../api/group/member-stream.ts';
+import type { MethodRouter } from './method-router.ts';
+
+const defaultSessionTimeoutMs = 15_000;
+
+export function registerGroupService(router: MethodRouter, { groups }: BrokerApi): void {
+  router.unary(groupService.findCoordinator, (context, { group }) =>
+    groups.findCoordinator(context, group),
+  );
+  router.stream(groupService.join, {
+    open: groups.openSession.bind(groups),
+    decode: decodeMemberMessage,
+    encode: encodeMemberResponse,
+  });
+  router.unary(groupService.commitOffsets, async (context, request) => ({
+    results: await groups.commitOffsets(context, request),
+  }));
+  router.unary(groupService.fetchOffsets, async (context, request) => {
+    const partitions = request.partitions.length === 0 ? undefined : request.partitions;
+    return { offsets: await groups.fetchOffsets(context, { ...request, partitions }) };
+  });
+  router.unary(groupService.listGroups, (context, request) => groups.list(context, request));
+  router.unary(groupService.describeGroup, (context, { group }) => groups.describe(context, group));
+  router.unary(groupService.deleteGroup, async (context, request) => {
+    await groups.delete(context, request);
+    return {};
+  });
+}
+
+function decodeMemberMessage({ message }: wire.MemberMessage): MemberRequest | undefined {
+  if (message === undefined) return undefined;
+  if (message.kind === 'owned') return { kind: 'owned', ...message.value };
+  if (message.kind !== 'hello') return { kind: message.kind };
+  const { group, topics, topicPattern, sessionTimeoutMs, ...member } = message.value;
+  const join = {
+    ...member,
+    subscription: { topics, pattern: topicPattern },
+    sessionTimeoutMs: sessionTimeoutMs || defaultSessionTimeoutMs,
+  };
+  return { kind: 'join', group, join };
+}
+
+function encodeMemberResponse(response: MemberResponse): wire.CoordinatorMessage {
+  if (response.kind === 'heartbeat') return { message: { kind: 'heartbeat', value: {} } };
+  return { message: { kind: 'assignment', value: response } };
+}

@@ -1,0 +1,84 @@
+/**
+ * Serves the broker API over gRPC. This folder only translates: it turns protobuf defaults and
+ * oneofs into API requests, and results into messages. Where the shapes agree, values pass through
+ * uncopied.
+ */
+
+import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
+import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import type { RpcRegistry, UnaryMethod } from '../../../proto/runtime/rpc.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import type {
+  AdminChange,
+  AdminChangeKind,
+  AdminChangeResult,
+  EventPage,
+} from '../../api/controller-gateway.ts';
+import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
+import { registerFetchService } from './fetch-service.ts';
+import { registerGroupService } from './group-service.ts';
+import { type BrokerIdentity, MethodRouter } from './method-router.ts';
+import { registerProduceService } from './produce-service.ts';
+
+export function registerGrpcServices(
+  registry: RpcRegistry,
+  api: BrokerApi,
+  identity: BrokerIdentity,
+): void {
+  const router = new MethodRouter(registry, api.admission, identity);
+  registerProduceService(router, api);
+  registerFetchService(router, api);
+  registerGroupService(router, api);
+  registerMetadataService(router, api);
+  registerAdminService(router, api);
+}
+
+function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi): void {
+  const decodeTopics = (topics: readonly string[]) => (topics.length === 0 ? undefined : topics);
+  // `tellsMoves` announces that this broker version reports reassignments in progress.
+  const encode = (update: MetadataUpdate) => ({ ...update, tellsMoves: true });
+  router.unary(metadataService.getMetadata, (context, request) =>
+    metadata.get(context, { ...request, topics: decodeTopics(request.topics) }).then(encode),
+  );
+  router.stream(metadataService.watchMetadata, {
+    open: metadata.openSession.bind(metadata),
+    decode: ({ revision, topics, takesParts }) => ({
+      revision,
+      topics: decodeTopics(topics),
+      acceptsChunks: takesParts,
+    }),
+    encode,
+  });
+}
+
+function registerAdminService(router: MethodRouter, { admin }: BrokerApi): void {
+  const registerChange = <Kind extends AdminChangeKind>(
+    kind: Kind,
+    method: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>,
+  ): void => router.unary(method, (context, request) => admin.change(context, kind, request));
+  registerChange('createTopic', adminService.createTopic);
+  registerChange('deleteTopic', adminService.deleteTopic);
+  registerChange('alterTopic', adminService.alterTopic);
+  registerChange('addPartitions', adminService.addPartitions);
+  registerChange('drainBroker', adminService.drainBroker);
+  registerChange('removeBroker', adminService.removeBroker);
+  registerChange('electLeader', adminService.electLeader);
+  registerChange('reassignPartition', adminService.reassignPartition);
+  registerChange('changeVoter', adminService.changeVoter);
+  registerChange('transferController', adminService.transferController);
+  registerChange('finaliseFeatures', adminService.finaliseFeatures);
+  router.unary(adminService.deleteRecords, (context, request) =>
+    admin.deleteRecords(context, request),
+  );
+  router.unary(adminService.describeTopic, (context, { name }) =>
+    admin.describeTopic(context, name),
+  );
+  router.unary(adminService.describeCluster, (context) =>
+    Promise.resolve(admin.describeCluster(context)),
+  );
+  router.stream(adminService.watchEvents, {
+    open: admin.openEventSession.bind(admin),
+    decode: (request) => request,
+    encode: ({ events, isCaughtUp }: EventPage) => ({ events, caughtUp: isCaughtUp }),
+  });
+}

@@ -1,0 +1,85 @@
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
+import type {
+  RpcCallContext,
+  RpcRegistry,
+  StreamMethod,
+  UnaryMethod,
+} from '../../../proto/runtime/rpc.ts';
+import type { Admission } from '../../api/admission.ts';
+import { type IncomingRequest } from '../../api/admission.ts';
+import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
+
+/** Who this broker is, according to its data directory. Clients can arrive before any metadata. */
+export interface BrokerIdentity {
+  readonly clusterId: string;
+  readonly nodeId: NodeId;
+}
+
+/** How a streaming method maps to an API session. */
+interface StreamBinding<WireRequest, WireResponse, Request, Response> {
+  open(context: RequestContext, stream: ClientStream<Response>): StreamSession<Request>;
+  /** Returns undefined to ignore a message, such as one of a kind added in a newer version. */
+  decode(message: WireRequest): NoInfer<Request> | undefined;
+  encode(response: Response): WireResponse;
+}
+
+/** Registers gRPC methods so that every call is checked for misrouting and passes admission. */
+export class MethodRouter {
+  readonly #registry: RpcRegistry;
+  readonly #admission: Admission;
+  readonly #identity: BrokerIdentity;
+
+  constructor(registry: RpcRegistry, admission: Admission, identity: BrokerIdentity) {
+    this.#registry = registry;
+    this.#admission = admission;
+    this.#identity = identity;
+  }
+
+  unary<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    handle: (context: RequestContext, request: Request) => Promise<NoInfer<Response>>,
+  ): void {
+    // `/highwater.v1.AdminService/CreateTopic` has the metric label `AdminService/CreateTopic`.
+    const name = method.path.slice(method.path.lastIndexOf('.') + 1);
+    this.#registry.unary(method, (request, call) =>
+      this.#admission.serve(name, this.#accept(call), (context) => handle(context, request)),
+    );
+  }
+
+  stream<WireRequest, WireResponse, Request, Response>(
+    method: StreamMethod<WireRequest, WireResponse>,
+    binding: StreamBinding<WireRequest, NoInfer<WireResponse>, Request, Response>,
+  ): void {
+    this.#registry.stream(method, (stream, call) => {
+      const session = binding.open(this.#admission.admit(this.#accept(call)), {
+        send: (response, onSent) => stream.send(binding.encode(response), onSent),
+        pause: () => stream.pause(),
+        resume: () => stream.resume(),
+        end: () => stream.end(),
+        cancel: (error) => stream.cancel(error),
+      });
+      const unwatch = this.#admission.watchPermissions(call, (error) => stream.cancel(error));
+      return {
+        onMessage(message) {
+          const request = binding.decode(message);
+          if (request !== undefined) session.onRequest(request);
+        },
+        onEnd: () => session.onEnd(),
+        onStopping: () => session.onStopping?.(),
+        onDrain: () => session.onDrain(),
+        onClose() {
+          unwatch?.();
+          session.onClose();
+        },
+      };
+    });
+  }
+
+  /** Throws if the client meant to reach another cluster or node at this address. */
+  #accept(call: RpcCallContext): IncomingRequest {
+    const { headers, remote, deadlineMs, signal, soon } = call;
+    checkCallTarget(headers, this.#identity.clusterId, this.#identity.nodeId);
+    return { credentials: call, connection: remote, timeoutMs: deadlineMs, signal, soon };
+  }
+}

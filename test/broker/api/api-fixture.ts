@@ -1,0 +1,129 @@
+/** Serves the broker API over gRPC, with fakes for whatever a test does not provide. */
+
+import { onTestFinished } from 'vitest';
+import { type BrokerApiOptions, createBrokerApi } from '../../../broker/api/broker-api.ts';
+import type { ControllerGateway } from '../../../broker/api/controller-gateway.ts';
+import {
+  type HostedPartitions,
+  type HostedTopic,
+  hostedPartitions,
+} from '../../../broker/api/hosted-partitions.ts';
+import type { MetadataSource } from '../../../broker/api/metadata-source.ts';
+import { ControllerClient } from '../../../broker/cluster/controller-client.ts';
+import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
+import { registerGrpcServices } from '../../../broker/listeners/grpc/grpc-listener.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import type { Partition } from '../../../broker/replication/partition.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
+import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
+import { RecentImages } from '../../../proto/metadata/recent-images.ts';
+import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
+import { type Revision, type Term, term } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
+import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+
+export type ApiOverrides = Partial<Omit<BrokerApiOptions, 'controller'>> & {
+  readonly controller?: Partial<ControllerGateway>;
+};
+
+export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverrides = {}): void {
+  const api = createBrokerApi({
+    nodeId: nodeId(1),
+    clock,
+    authorizer: allowAllAuthorizer,
+    traffic: new TrafficStats(),
+    metadata: new FakeMetadata(),
+    partitions: hostedPartitions(
+      nodeId(1),
+      () => emptyImage,
+      () => undefined,
+    ),
+    coordinator: undefined as never,
+    isDiskFull: () => false,
+    ...overrides,
+    controller: overrides.controller as ControllerGateway,
+  });
+  registerGrpcServices(server, api, { clusterId: 'test', nodeId: nodeId(1) });
+}
+
+/** The API on an in-memory network with virtual time. */
+export function apiFixture(overrides: ApiOverrides = {}): MemoryRpcFixture {
+  const rpc = new MemoryRpcFixture();
+  serveApi(rpc.server, rpc.serverClock, overrides);
+  return rpc;
+}
+
+export function fakePartitions(find: HostedPartitions['find']): HostedPartitions {
+  return { find, replica: () => undefined, leaderHint: () => ({}) };
+}
+
+/** Resolves every partition to the same replica. */
+export function singlePartition(
+  replica: Partition,
+  overrides: Partial<HostedTopic> = {},
+): HostedPartitions {
+  const defaults = { topicId: replica.topicId, name: 'orders', maxBatchBytes: 2 ** 20 };
+  const find = () => ({ kind: 'hosted', topic: { ...defaults, ...overrides }, replica }) as const;
+  return { ...fakePartitions(find), replica: () => replica };
+}
+
+/** The API with one shard that coordinates every group. */
+export async function serveGroups(shard: object, image: MetadataImage) {
+  const metadata = new FakeMetadata();
+  metadata.image = image;
+  const coordinator = { shardFor: () => shard } as unknown as GroupCoordinator;
+  const rpc = apiFixture({ metadata, coordinator });
+  onTestFinished(() => rpc.close());
+  return { rpc, channel: await rpc.start() };
+}
+
+/** A real controller client whose requests go to `call`. */
+export function controllerClient(
+  clock: Clock,
+  call: (...args: never[]) => Promise<unknown>,
+  status: { activeController: NodeId | undefined; term: Term } = {
+    activeController: nodeId(1),
+    term: term(1),
+  },
+): ControllerClient {
+  return new ControllerClient({
+    nodeId: nodeId(1),
+    links: { call } as never,
+    metadata: Object.assign(status, { isClosed: false, watch: () => () => undefined }),
+    brokerEpoch: () => undefined,
+    clock,
+    random: new SeededRandom(1),
+  });
+}
+
+export class FakeMetadata implements MetadataSource {
+  image: MetadataImage = clusterOf(1, 2);
+  isStale = false;
+  readonly isClosed = false;
+  readonly activeController = undefined;
+  readonly term = term(1);
+  readonly #recent = new RecentImages();
+  readonly #watchers = new Set<() => void>();
+
+  imageAt(at: Revision): MetadataImage | undefined {
+    return this.#recent.at(at);
+  }
+
+  watch(callback: () => void): () => void {
+    this.#watchers.add(callback);
+    return () => this.#watchers.delete(callback);
+  }
+
+  publish(image: MetadataImage): void {
+    this.image = image;
+    this.#recent.add(image, 100);
+    this.notify();
+  }
+
+  notify(): void {
+    for (const watcher of this.#watchers) watcher();
+  }
+}

@@ -1,0 +1,22 @@
+import { describe, expect, it } from 'vitest';
+import { parsePartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
+import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
+import { emptyImage } from '../../../../proto/metadata/image.ts';
+import { commitRequest, key, loadShard } from '../../coordinator/group/shard-fixture.ts';
+import { serveGroups } from '../api-fixture.ts';
+
+describe('GroupApi.fetchOffsets', () => {
+  it('returns a partition once, however often the request lists it', async () => {
+    const { time, log, shard } = await loadShard();
+    const committed = shard.commit('g', commitRequest('', 0, 7));
+    await time.advance(1);
+    log.acknowledge();
+    await committed;
+    const { rpc, channel } = await serveGroups(shard, emptyImage);
+    const { topicId, partition } = parsePartitionKey(key);
+    const list = { topicId, topic: '', partitions: [partition, partition], given: [] };
+    const request = { group: 'g', generation: 0, partitions: [list, list] };
+    const call = channel.unary(groupService.fetchOffsets, request, { deadlineMs: 5_000 });
+    expect((await rpc.settled(call)).offsets).toMatchObject([{ position: { offset: 7 } }]);
+  });
+});

@@ -1,0 +1,78 @@
+import { afterEach, describe, expect, it } from 'vitest';
+import { snapshotUpdate, splitUpdate } from '../../../../broker/api/metadata/metadata-update.ts';
+import { ConnectionPool } from '../../../../client/connection/connection-pool.ts';
+import { MetadataWatcher } from '../../../../client/metadata/metadata-watcher.ts';
+import { MetadataUpdate } from '../../../../proto/generated/highwater/v1/metadata.ts';
+import { record } from '../../../../proto/metadata/records.ts';
+import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
+import { limits } from '../../../../proto/model/limits.ts';
+import {
+  after,
+  clusterOf,
+  nodes,
+  state,
+  theTopic,
+  topicWith,
+  uuid,
+} from '../../../proto/metadata/metadata-builders.ts';
+import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import { FakeMetadata, serveApi } from '../api-fixture.ts';
+
+describe('metadata larger than one message', () => {
+  const rpc = new MemoryRpcFixture();
+  afterEach(() => rpc.close());
+
+  it('reaches the client as one complete update', async () => {
+    const source = new FakeMetadata();
+    serveApi(rpc.server, rpc.serverClock, { metadata: source });
+    const port = await rpc.server.listen('0.0.0.0', 0);
+    // With an ELR, each partition has three lists, which together exceed the decoder's limit.
+    const shrunk = state([1, 2], { isr: nodes(1), elr: nodes(2) });
+    const partitions = Array.from({ length: limits.maxTopicPartitions }, (_, at) => ({
+      ...shrunk,
+      partition: partitionNumber(at),
+    }));
+    source.publish(after(source.image, topicWith(...partitions.slice(0, 1))));
+    const added = { topicId: theTopic, partitions: partitions.slice(1) };
+    source.publish(after(source.image, record('partitionsAdded', added)));
+
+    const { connector } = rpc.client;
+    const machine = { clock: rpc.clientClock, random: new SeededRandom(1), connector };
+    const channels = new ConnectionPool(connector, {});
+    const watch = new MetadataWatcher({ runtime: machine, channels, brokers: [`s:${port}`] });
+    const seen: unknown[] = [];
+    watch.onChange(() => {
+      const held = watch.view.topicsByName.get('orders')?.partitions;
+      seen.push(held?.filter(({ partition }, at) => partition === at).length);
+    });
+    await rpc.time.advance(10);
+    expect(seen).toEqual([limits.maxTopicPartitions]);
+    watch.close();
+  });
+});
+
+describe('splitUpdate', () => {
+  const status = { stale: false, controller: undefined };
+  const small = snapshotUpdate(after(clusterOf(1, 2), topicWith(state([1, 2]))), undefined, status);
+
+  it('returns a small update unchanged', () => {
+    expect([...splitUpdate(small)]).toEqual([small]);
+  });
+
+  it('produces chunks within the client message limit and omits nothing', () => {
+    const name = 'n'.repeat(limits.maxTopicNameBytes);
+    const ids = Array.from({ length: 25_000 }, (_, at) => topicId(uuid(at)));
+    const topics = ids.flatMap((id) =>
+      small.topics.map((topic) => ({ ...topic, topicId: id, name })),
+    );
+    const chunks = [...splitUpdate({ ...small, topics, deletedTopics: ids })];
+    for (const chunk of chunks)
+      expect(
+        Buffer.concat(MetadataUpdate.encode({ ...chunk, tellsMoves: true })).length,
+      ).toBeLessThan(limits.maxClientMessageBytes);
+    expect(chunks.flatMap((chunk) => chunk.topics.map((topic) => topic.topicId))).toEqual(ids);
+    expect(chunks.flatMap((chunk) => chunk.deletedTopics)).toEqual(ids);
+    expect(chunks.filter((chunk) => !chunk.isContinued)).toEqual([chunks.at(-1)]);
+  });
+});

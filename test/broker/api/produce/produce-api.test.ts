@@ -1,0 +1,169 @@
+import { describe, expect, it } from 'vitest';
+import { TrafficStats } from '../../../../broker/observability/metrics/traffic.ts';
+import {
+  type PartitionWrite,
+  produceService,
+} from '../../../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber } from '../../../../proto/model/ids.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
+import { metadata } from '../../replication/core/builders.ts';
+import { startLeader } from '../../replication/support/leader-fixture.ts';
+import { batch } from '../../storage/batches.ts';
+import { topic } from '../../storage/log-world.ts';
+import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
+
+describe('produce retries', () => {
+  /** A leader with one record, and a function that sends it 5 kB idempotent batches. */
+  async function createSender() {
+    const { world, driver } = await startLeader();
+    const rpc = new MemoryRpcFixture();
+    const traffic = new TrafficStats();
+    const settings = { maxBatchBytes: 10_000 };
+    serveApi(rpc.server, rpc.serverClock, {
+      partitions: singlePartition(driver, settings),
+      traffic,
+    });
+    const channel = await rpc.start();
+    const send = async (baseSequence: number, expectedOffset?: number) => {
+      const sequence = { producerId: 7, producerEpoch: 0, baseSequence };
+      const bytes = batch({ baseOffset: 0, payload: 5_000, ...sequence });
+      const write = { topicId: topic, topic: '', partition: partitionNumber(0), records: [] };
+      const expected =
+        expectedOffset === undefined ? {} : { expectedOffset: offset(expectedOffset) };
+      const partitions = [{ ...write, ...expected, batchBytes: bytes.length }];
+      const reply = channel.unary(
+        produceService.produce,
+        { requestId: 1, acks: 'leader', timeoutMs: 0, partitions, batches: [bytes] },
+        { deadlineMs: 60_000 },
+      );
+      await rpc.time.advance(10);
+      await world.settle();
+      return (await rpc.settled(reply)).partitions[0]?.outcome;
+    };
+    return {
+      driver,
+      traffic,
+      send,
+      limit: (bytes: number) => void (settings.maxBatchBytes = bytes),
+    };
+  }
+
+  it('recognises a duplicate after max.message.bytes was lowered, and counts it once', async () => {
+    const { driver, traffic, send, limit } = await createSender();
+    expect(await send(0)).toMatchObject({ value: { baseOffset: 1, duplicate: false } });
+    limit(1_000);
+    expect(await send(0)).toMatchObject({ value: { baseOffset: 1, duplicate: true } });
+    expect(await send(1)).toMatchObject({ value: { code: 'RECORD_TOO_LARGE' } });
+    // A non-leader may lack the original, so it must not reject the batch as too large.
+    const next = {
+      leader: undefined,
+      leaderEpoch: leaderEpoch(2),
+      partitionEpoch: partitionEpoch(2),
+    };
+    driver.step({ kind: 'metadata', metadata: metadata(next) });
+    expect(await send(1)).toMatchObject({ value: { code: 'NOT_LEADER' } });
+    expect(traffic.producedRecords).toBe(1);
+  });
+
+  it('reports maybe-written for a duplicate whose offset is no longer remembered', async () => {
+    const { send, limit } = await createSender();
+    for (let sequence = 0; sequence < 6; sequence++) await send(sequence);
+    const failure = { code: 'DUPLICATE_SEQUENCE', maybeWritten: true };
+    expect(await send(0)).toMatchObject({ value: failure });
+    expect(await send(9)).toMatchObject({ value: { maybeWritten: false } });
+    limit(1_000);
+    expect(await send(0)).toMatchObject({ value: failure });
+  });
+
+  it('rejects a conditional append at the wrong offset and reports the log end offset', async () => {
+    const { send } = await createSender();
+    await send(0);
+    expect(await send(1, 1)).toMatchObject({
+      value: {
+        code: 'OFFSET_MISMATCH',
+        maybeWritten: false,
+        message: 'the log was expected to end at offset 1, but ends at 2',
+        facts: new Map([['logEndOffset', '2']]),
+      },
+    });
+    expect(await send(1, 2)).toMatchObject({ value: { baseOffset: 2 } });
+  });
+});
+
+describe('produce buffer retention', () => {
+  const small = batch({ baseOffset: 0, payload: 10 });
+  const large = batch({ baseOffset: 0, payload: 100_000 });
+  const sequence = { producerId: 7, producerEpoch: 0, baseSequence: 0 };
+  const repeated = batch({ baseOffset: 0, payload: 100_000, ...sequence });
+
+  function writeOf(bytes: Buffer, more: Partial<PartitionWrite> = {}): PartitionWrite {
+    const to = { topicId: topic, topic: '', partition: partitionNumber(0) };
+    return { ...to, records: [], batchBytes: bytes.length, ...more };
+  }
+
+  async function createSender() {
+    const { world, driver } = await startLeader();
+    const rpc = apiFixture({ partitions: singlePartition(driver) });
+    const channel = await rpc.start();
+    /** Sends a request `times` times, and returns the buffers that the log retains as a result. */
+    return async (times: number, partitions: PartitionWrite[], batches: Buffer[]) => {
+      const from = driver.log.endOffset;
+      for (let requestId = 1; requestId <= times; requestId++) {
+        const request = { requestId, acks: 'leader', timeoutMs: 0, partitions, batches } as const;
+        const reply = channel.unary(produceService.produce, request, { deadlineMs: 60_000 });
+        await rpc.time.advance(10);
+        await world.settle();
+        await rpc.settled(reply);
+      }
+      const { buffers } = await driver.log.borrow(from, {
+        maxBytes: 1e9,
+        below: driver.log.endOffset,
+      });
+      expect(buffers.length).toBeGreaterThanOrEqual(times);
+      const allocations = [...new Set(buffers.map(({ buffer }) => buffer))];
+      return {
+        allocations: allocations.length,
+        bytes: allocations.reduce((sum, buffer) => sum + buffer.byteLength, 0),
+      };
+    };
+  }
+
+  it.each([
+    ['a long field', [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]],
+    [
+      'a rejected batch',
+      [writeOf(small), writeOf(large, { expectedOffset: offset(0) })],
+      [small, large],
+    ],
+    ['a duplicate', [writeOf(small), writeOf(repeated)], [small, repeated]],
+  ])(
+    'does not let each small batch retain a request padded with %s',
+    async (_, partitions, batches) => {
+      const send = await createSender();
+      expect((await send(20, partitions, batches)).bytes).toBeLessThan(3 * large.length);
+    },
+  );
+
+  it('does not retain the spare capacity of a batch built from plain records', async () => {
+    const send = await createSender();
+    const records = [{ value: Buffer.from('one'), headers: [] }];
+    expect((await send(1, [writeOf(Buffer.alloc(0), { records })], [])).bytes).toBeLessThan(200);
+  });
+
+  it.each([
+    [10, large],
+    [200, small],
+  ])(
+    'does not copy %i batches that fill their request, even after a padded request was offset',
+    async (length, buffer) => {
+      const send = await createSender();
+      const batches = Array.from({ length }, () => buffer);
+      const partitions = batches.map((bytes) => writeOf(bytes));
+      expect((await send(3, partitions, batches)).allocations).toBe(3);
+      await send(1, [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]);
+      await send(1, [writeOf(large)], [large]);
+      expect((await send(3, partitions, batches)).allocations).toBe(3);
+    },
+  );
+});

@@ -1,0 +1,64 @@
+import { describe, expect, it } from 'vitest';
+import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
+import { startLeader } from '../../replication/support/leader-fixture.ts';
+import { batch } from '../../storage/batches.ts';
+import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
+
+describe('ProduceSession backpressure', () => {
+  it('pauses a stream of unacknowledged plain records at the byte limit', async () => {
+    const rpc = new MemoryRpcFixture();
+    let accepted = 0;
+    const topic = { topicId: '' as TopicId, name: 'orders', maxBatchBytes: 2 ** 21 };
+    // This replica accepts batches and never acknowledges them.
+    const replica = { logEndOffset: 0, produce: () => accepted++ };
+    serveApi(rpc.server, rpc.serverClock, { partitions: singlePartition(replica as never, topic) });
+    const channel = await rpc.start();
+    const stream = channel.stream(produceService.produceStream, { onMessage() {}, onClose() {} });
+    const value = Buffer.alloc(500_000);
+    const records = [{ value, headers: [] }];
+    const write = { topicId: topic.topicId, topic: 'orders', partition: partitionNumber(0) };
+    for (let requestId = 1; requestId <= 100; requestId++) {
+      stream.send({
+        ...{ requestId, acks: 'all', timeoutMs: 0, batches: [] },
+        partitions: [{ ...write, batchBytes: 0, records }],
+      });
+      await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(10, resolve)));
+    }
+    expect(accepted).toBeGreaterThan(20);
+    expect(accepted).toBeLessThan(40);
+    stream.cancel();
+    await rpc.close();
+  });
+});
+
+describe('ProduceSession during shutdown', () => {
+  it('responds to accepted writes, then ends the stream and accepts no more', async () => {
+    const { driver, world, commit } = await startLeader();
+    const rpc = apiFixture({ partitions: singlePartition(driver) });
+    const received: unknown[] = [];
+    const stream = (await rpc.start()).stream(produceService.produceStream, {
+      onMessage: ({ partitions }) => received.push(partitions[0]?.outcome?.kind),
+      onClose: (error) => received.push(error?.code ?? 'end'),
+    });
+    const write = (requestId: number, bytes: Buffer): void => {
+      const target = { topicId: driver.topicId, topic: '', partition: driver.partition };
+      const partitions = [{ ...target, records: [], batchBytes: bytes.length }];
+      stream.send({ requestId, acks: 'all', timeoutMs: 0, batches: [bytes], partitions });
+    };
+    write(1, batch({ baseOffset: 0 }));
+    await rpc.time.advance(10);
+    await world.settle();
+    const stopped = rpc.server.stop(1_000);
+    await rpc.time.advance(10);
+    expect(received).toEqual([]);
+
+    write(2, batch({ baseOffset: 0 }));
+    await commit();
+    await rpc.settled(stopped);
+    await rpc.time.advance(10);
+    expect(received).toEqual(['receipt', 'end']);
+    expect(driver.log.endOffset).toBe(2);
+  });
+});
