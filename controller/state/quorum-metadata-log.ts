@@ -1,10 +1,10 @@
 /** Adapts the Raft quorum to the log interface that `DecisionQueue` writes to. */
 
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { EventJournal } from '../events/event-journal.ts';
-import { Quorum } from '../raft/quorum.ts';
+import type { EventJournal } from '../events/event-journal.ts';
+import type { Quorum } from '../raft/quorum.ts';
 import type { MetadataLog } from './decision-queue.ts';
-import { MetadataStateMachine } from './metadata-state-machine.ts';
+import type { MetadataStateMachine } from './metadata-state-machine.ts';
 
 export function quorumMetadataLog(
   quorum: Quorum,
