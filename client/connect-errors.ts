@@ -94,7 +94,7 @@ function noResponseError(
   const { brokers, connectTimeoutMs, hasCertificate } = attempt;
   const certificate = cause && certificateProblem(cause);
   // Without a cause, the first attempt was still in flight, so the timeout may be too short.
-  const why = cause
+  const detail = cause
     ? `: ${probableCause(cause, hasCertificate)}`
     : ` within ${connectTimeoutMs} ms`;
   const facts = {
@@ -103,7 +103,7 @@ function noResponseError(
     ...(certificate && { certificate }),
   };
   const code = cause?.retriable === false ? cause.code : 'CONNECTION_LOST';
-  return new HighwaterError(code, `could not connect to ${brokers}${why}`, {
+  return new HighwaterError(code, `could not connect to ${brokers}${detail}`, {
     cause,
     outcome: 'not-written',
     facts,

@@ -104,9 +104,9 @@ export function raceAbort<Value>(
     const onAbort = (): void => {
       const work = startedWork();
       const lastError = work?.lastError;
-      const why = lastError === undefined ? '' : `; last error: ${lastError.message}`;
+      const detail = lastError === undefined ? '' : `; last error: ${lastError.message}`;
       reject(
-        new HighwaterError('CANCELLED', `the operation was aborted${why}`, {
+        new HighwaterError('CANCELLED', `the operation was aborted${detail}`, {
           cause: signal.reason,
           outcome: work === undefined ? 'not-written' : 'maybe-written',
           facts: lastError === undefined ? {} : { lastCode: lastError.code },

@@ -192,9 +192,9 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   return settings;
 }
 
-function positive(value: number | undefined, fallback: number, what: string): number {
+function positive(value: number | undefined, fallback: number, label: string): number {
   if (value === undefined) return fallback;
   if (!Number.isFinite(value) || value <= 0)
-    throw invalidRequest(`${what} ${value}: expected more than 0`);
+    throw invalidRequest(`${label} ${value}: expected more than 0`);
   return value;
 }

@@ -115,8 +115,8 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     'producer',
   );
   validateSession(options.session);
-  const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  const settings: ProducerSettings = { ...defaults, ...Object.fromEntries(given) };
+  const provided = Object.entries(options).filter(([, value]) => value !== undefined);
+  const settings: ProducerSettings = { ...defaults, ...Object.fromEntries(provided) };
   validateChoice(settings.acks, acksLevels, 'acks');
   validateChoice(settings.compression, compressionNames, 'compression');
   for (const [name, value] of Object.entries<unknown>(settings)) {

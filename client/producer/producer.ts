@@ -22,7 +22,7 @@ import {
   type StoredLimits,
   type WantedLevel,
 } from './durability.ts';
-import { type PartitionHost, PartitionProducer } from './partition-producer.ts';
+import type { PartitionHost, PartitionProducer } from './partition-producer.ts';
 import { ProducerIdManager } from './producer-id-manager.ts';
 import {
   type ProducerOptions,

@@ -38,7 +38,7 @@ import {
   RecordBacklog,
   type SendCallbacks,
 } from './record-backlog.ts';
-import { Sender } from './sender.ts';
+import type { Sender } from './sender.ts';
 import type { ProducerTopics, TopicPartitioner } from './topic-partitioner.ts';
 
 /** Why a record must wait in the backlog: for a metadata lookup, or for memory. */

@@ -246,10 +246,10 @@ function lookupTimeoutError(
   last: HighwaterError | undefined,
 ): HighwaterError {
   const kind = target.partition === undefined ? 'topic' : 'partition';
-  const why = last === undefined ? '' : `; last error: ${last.message}`;
+  const detail = last === undefined ? '' : `; last error: ${last.message}`;
   return new HighwaterError(
     'DEADLINE_EXCEEDED',
-    `timed out looking up ${kind} ${JSON.stringify(lookupKey(target))}${why}`,
+    `timed out looking up ${kind} ${JSON.stringify(lookupKey(target))}${detail}`,
     { outcome: 'not-written', ...(last === undefined ? {} : { cause: last }) },
   );
 }

@@ -157,8 +157,8 @@ function callPartitioner(partitioner: Partitioner, record: ProducerRecord, count
   try {
     return partitioner(record, count);
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
-    throw new HighwaterError('INVALID_REQUEST', `the partitioner threw: ${why}`, { cause });
+    const detail = cause instanceof Error ? cause.message : String(cause);
+    throw new HighwaterError('INVALID_REQUEST', `the partitioner threw: ${detail}`, { cause });
   }
 }
 

@@ -17,7 +17,7 @@ import { rejection } from './support/rejection.ts';
 
 describe('connect diagnostics', () => {
   const pem = (name: string): Buffer =>
-    readFileSync(new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
+    readFileSync(new URL(`../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 
   const page: RequestListener = (_, response) => void response.end('a dashboard');
 
@@ -111,7 +111,7 @@ describe('connect with a TLS callback', () => {
   });
 
   const path = (name: string): string =>
-    fileURLToPath(new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
+    fileURLToPath(new URL(`../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 
   const loadTls = (certificate: string, key = certificate): ClientTls => ({
     authority: readFileSync(path('uses-authority')),

@@ -64,7 +64,7 @@ it('pause holds a partition, resume goes on, seek goes back, and commits follow'
   await consumer.commit();
   expect(await committedOf('movers', 'moved')).toBe(4n);
   expect(() => consumer.seek({ topic: 'moved', partition: 7, offset: 0n })).toThrow(
-    /does not hold moved\/7/,
+    /moved\/7 is not assigned/,
   );
 });
 

@@ -83,7 +83,7 @@ describe('AssignmentManager', () => {
     await cluster.run(nextRecord(records));
     cluster.assignPartitions(0);
     await cluster.time.advance(100);
-    cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+    cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'session expired'));
     await cluster.time.advance(100);
     expect((await cluster.run(nextRecord(records), 1_000)).text()).toBe('0');
     await cluster.time.advance(100);

@@ -121,9 +121,9 @@ describe('exiting a consumer loop', () => {
     const failing = consumer.run(async (record) => {
       handled.push(record.text());
       await consumer.commit(record);
-      throw new Error('behind the commit');
+      throw new Error('after the commit');
     });
-    await expect(cluster.run(failing)).rejects.toThrow('behind the commit');
+    await expect(cluster.run(failing)).rejects.toThrow('after the commit');
     void consumer.run((record) => {
       handled.push(record.text());
     });
@@ -189,7 +189,7 @@ describe('consumer iteration', () => {
         throw new Error('listener failed');
       },
     ],
-    ['rejects with', () => Promise.reject(new Error('rejects'))],
+    ['rejects', () => Promise.reject(new Error('listener failed'))],
   ])('throws the error and keeps the membership when onEvent %s', async (_, onEvent) => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');

@@ -41,7 +41,7 @@ describe('a consumer after log truncation', () => {
       const hw = await withRecords(cluster, count);
       const topic = cluster.topics.get('orders');
       const [partition] = topic?.partitions ?? [];
-      if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+      if (topic === undefined || partition === undefined) throw new Error('the topic is missing');
       const older = [...partition.batches];
       cluster.elect(topic, 0, 2, truncated);
       await writeRecords({ cluster, hw }, 100, 110);
@@ -65,7 +65,7 @@ describe('a consumer after log truncation', () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
-    if (topic === undefined) throw new Error('there is a topic');
+    if (topic === undefined) throw new Error('the topic is missing');
     const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
     const consumer = hw.consumer({ ...options, onOutOfRange: 'latest' });
     const records = consumer[Symbol.asyncIterator]();
@@ -85,7 +85,7 @@ describe('a consumer after log truncation', () => {
     const hw = await withRecords(cluster, 40);
     const topic = cluster.topics.get('orders');
     const [partition] = topic?.partitions ?? [];
-    if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+    if (topic === undefined || partition === undefined) throw new Error('the topic is missing');
     const longer = [...partition.batches];
     cluster.elect(topic, 0, 2, 3);
     await writeRecords({ cluster, hw }, 100, 110);
@@ -112,7 +112,7 @@ describe('a consumer after log truncation', () => {
     const hw = await withRecords(cluster, 10);
     const topic = cluster.topics.get('orders');
     const [partition] = topic?.partitions ?? [];
-    if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+    if (topic === undefined || partition === undefined) throw new Error('the topic is missing');
     const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
     const consumer = hw.consumer({ ...options, onOutOfRange: 'latest' });
     const texts: string[] = [];

@@ -85,7 +85,7 @@ describe('Consumer errors', () => {
 
   it('UNKNOWN_MEMBER drops all partitions and rejoins', async () => {
     const { cluster, events } = await consumerAfterTwoRecords();
-    cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+    cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'session expired'));
     await cluster.time.advance(100);
     expect(events).toEqual(['assigned', 'lost', 'assigned']);
   });

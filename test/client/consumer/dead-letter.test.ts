@@ -93,7 +93,7 @@ describe('dead-lettering', () => {
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const abortable = (): Promise<void> =>
       new Promise((_, reject) => {
-        stop.signal.addEventListener('abort', () => reject(new Error('told to stop')));
+        stop.signal.addEventListener('abort', () => reject(new Error('aborted')));
       });
     const running = consumer.run(abortable, { deadLetter: { topic: 'failed' } });
     await cluster.time.advance(1_000);

@@ -4,7 +4,7 @@ import type { CoordinatorClient } from '../../../client/consumer/coordinator-cli
 import { OffsetCommitter } from '../../../client/consumer/offset-committer.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { CommitOffsetsRequest } from '../../../proto/generated/highwater/v1/group.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { orders, ordersCluster } from '../support/orders-cluster.ts';
@@ -55,7 +55,11 @@ describe('consumer offset commits', () => {
   });
 
   it.each([
-    ['is told to have failed', 'NOT_ENOUGH_REPLICAS', ['emits commit-failed on a broker error']],
+    [
+      'emits commit-failed on a broker error',
+      'NOT_ENOUGH_REPLICAS',
+      ['commit-failed NOT_ENOUGH_REPLICAS'],
+    ],
     ['emits no failure if the partition has a new owner', 'STALE_GENERATION', []],
   ] as const)('the final commit on revocation %s', async (_, code, failures) => {
     const { cluster, events } = await consumerAfterTwoRecords({ autoCommitIntervalMs: 600_000 });

@@ -142,7 +142,7 @@ describe('Consumer.seek', () => {
       const lastOf = async (count: number): Promise<ReadRecord | ReadBatch> => {
         for (let taken = 1; taken < count; taken++) await cluster.run(items.next());
         const last = await cluster.run(items.next());
-        if (last.done === true) throw new Error('there are more');
+        if (last.done === true) throw new Error('the loop ended early');
         const { value } = last;
         const [record] = kind === 'record of a batch' && value instanceof ReadBatch ? value : [];
         return record ?? value;

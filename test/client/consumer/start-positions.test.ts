@@ -111,7 +111,7 @@ describe('a consumer with unavailable partitions', () => {
     let attempts = 0;
     broker.find = () => {
       attempts++;
-      throw new HighwaterError('UNKNOWN_TOPIC', 'not heard of yet');
+      throw new HighwaterError('UNKNOWN_TOPIC', 'unknown topic');
     };
     broker.endFetches(new HighwaterError('CONNECTION_LOST', 'gone'));
     expect((await cluster.run(failing, 30_000)).code).toBe('UNKNOWN_TOPIC');

@@ -21,7 +21,7 @@ function markCompressed({ bytes }: StoredBatch, codec: CompressionName): StoredB
   changed.writeUInt16BE(compressionId(codec), layout.attributes);
   changed.writeUInt32BE(crc32c(changed.subarray(layout.attributes)), layout.crc);
   const header = readBatchHeader(changed, 0);
-  if (header.kind !== 'batch') throw new Error('it is still a batch');
+  if (header.kind !== 'batch') throw new Error('expected a valid batch');
   return { bytes: changed, header };
 }
 

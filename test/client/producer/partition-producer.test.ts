@@ -32,7 +32,7 @@ function writeWith(
       session: new Session(),
       isIdempotent: false,
       graceMs: 0,
-      storedLevel: () => Promise.reject(new Error('nobody asks')),
+      storedLevel: () => Promise.reject(new Error('unexpected call')),
       onBytesChanged() {},
       recycleBuffer: (buffer) => freed.push(buffer),
       onBatchSent() {},

@@ -167,7 +167,7 @@ describe('producer failover', () => {
         throw new Error('listener failed');
       },
     ],
-    ['rejects with', () => Promise.reject(new Error('rejects'))],
+    ['rejects', () => Promise.reject(new Error('listener failed'))],
   ])('warns and continues when onRetry %s', async (_, onRetry) => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');

@@ -293,7 +293,7 @@ describe('Fetcher error handling', () => {
     await writeRecords({ cluster, hw }, 0, 30);
     const batches = topic.partitions[0]?.batches ?? [];
     const [, intact] = batches;
-    if (intact === undefined) throw new Error('there are three batches');
+    if (intact === undefined) throw new Error('expected three batches');
     batches[1] = { ...intact, bytes: corrupt(intact.bytes) };
     const { texts } = collect(hw, { topic: 'orders' });
     await cluster.time.advance(500);

@@ -69,7 +69,7 @@ describe("a reader's truncation detection", () => {
   it("reports a truncated end but keeps the session's earlier writes", async () => {
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
-    if (topic === undefined) throw new Error('there is a topic');
+    if (topic === undefined) throw new Error('the topic is missing');
     cluster.elect(topic, 0, 2);
     await writeRecords({ cluster, hw: await cluster.connect() }, 30, 40);
     const reader = hw.reader({ topic: 'orders', follow: false, prefetchBytesMax: 1 });
@@ -87,7 +87,7 @@ describe("a reader's truncation detection", () => {
   it("reports the loss of the session's writes even if the log has grown past them", async () => {
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
-    if (topic === undefined) throw new Error('there is a topic');
+    if (topic === undefined) throw new Error('the topic is missing');
     cluster.elect(topic, 0, 2, 1);
     topic.partitions[0]?.append(
       emptyBatch({ baseOffset: 0, lastOffset: 39, leaderEpoch: 2, maxTimestamp: 0 }),
@@ -104,7 +104,7 @@ describe("a reader's session after a truncation", () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
-    if (topic === undefined) throw new Error('there is a topic');
+    if (topic === undefined) throw new Error('the topic is missing');
     const records = hw.reader({ topic: 'orders' })[Symbol.asyncIterator]();
     await cluster.run(nextRecord(records));
     await cluster.time.advance(50);

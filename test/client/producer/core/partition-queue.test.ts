@@ -202,7 +202,7 @@ describe('PartitionQueue', () => {
     const harness = createHarness();
     harness.append(1);
     const batch = harness.queue.next(0);
-    if (batch === undefined) throw new Error('there is one to send');
+    if (batch === undefined) throw new Error('expected a ready batch');
     harness.queue.send(batch);
     harness.queue.reject(batch, brokerError('NOT_LEADER'), 0, 50);
     expect(harness.queue.next(49)).toBeUndefined();
@@ -229,7 +229,7 @@ describe('PartitionQueue', () => {
     harness.append(1);
     const { queue } = harness;
     const batch = queue.next(0);
-    if (batch === undefined) throw new Error('there is one to send');
+    if (batch === undefined) throw new Error('expected a ready batch');
     queue.send(batch);
     queue.leaderChanged();
     queue.reject(batch, notLeader, 0, 50);
@@ -252,12 +252,12 @@ describe('PartitionQueue under random faults', () => {
     { weight: 6, arbitrary: fc.constant({ kind: 'pump' as const }) },
     { weight: 3, arbitrary: fc.constant({ kind: 'trickle' as const }) },
     { weight: 8, arbitrary: fc.constant({ kind: 'handle' as const }) },
-    { weight: 8, arbitrary: fc.constant({ kind: 'answer' as const }) },
+    { weight: 8, arbitrary: fc.constant({ kind: 'respond' as const }) },
     {
       weight: 2,
       arbitrary: fc
         .constantFrom('NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE')
-        .map((code) => ({ kind: 'refuse' as const, code })),
+        .map((code) => ({ kind: 'reject' as const, code })),
     },
     { weight: 1, arbitrary: fc.boolean().map((late) => ({ kind: 'disconnect' as const, late })) },
     { weight: 1, arbitrary: fc.constant({ kind: 'straggle' as const }) },
@@ -274,8 +274,8 @@ describe('PartitionQueue under random faults', () => {
       else if (action.kind === 'pump') harness.pump();
       else if (action.kind === 'trickle') harness.pump(1);
       else if (action.kind === 'handle') harness.handle();
-      else if (action.kind === 'answer') harness.respond();
-      else if (action.kind === 'refuse') harness.handle(brokerError(action.code));
+      else if (action.kind === 'respond') harness.respond();
+      else if (action.kind === 'reject') harness.handle(brokerError(action.code));
       else if (action.kind === 'disconnect') harness.disconnect(action.late);
       else if (action.kind === 'straggle') harness.straggle();
       else if (action.kind === 'expire') harness.expire(15);
