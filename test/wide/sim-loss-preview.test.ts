@@ -163,9 +163,7 @@ it('a lone survivor is said to be below the minimum, and what is advised ends th
   await time.advance(4_000);
   const { out, err } = await type('t/0 --unclean');
   expect(out).toContain('node 4 now leads t/0');
-  const advice = /fewer than min.insync.replicas \(2\).* highwater topic alter (t \S+ \S+) /.exec(
-    err,
-  );
+  const advice = /than min.insync.replicas \(2\).* "highwater topic alter (t \S+ \S+)"/.exec(err);
   expect(await type(advice?.[1] ?? err, topicAlterCommand)).toMatchObject({ code: 0 });
   await write(1, 'all');
 });
