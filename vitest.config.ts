@@ -29,7 +29,7 @@ const searches = [
   'test/proto/records/compression.test.ts',
   'test/proto/records/open-batch.test.ts',
   'test/scenario/raft/randomized.test.ts',
-  'test/scenario/replication/walk.test.ts',
+  'test/scenario/replication/randomized.test.ts',
   'test/sim/cluster/*.test.ts',
   'test/sim/replay.test.ts',
   'test/sim/seeds-low.test.ts',

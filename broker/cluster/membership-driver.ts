@@ -286,7 +286,7 @@ export class MembershipDriver {
       logger[isNewReason ? 'warn' : 'debug'](
         'registration-failed',
         'Could not register with a controller; retrying.',
-        { controller: controller, code, message },
+        { controller, code, message },
       );
       this.#step({
         kind: 'registration-failed',

@@ -189,7 +189,7 @@ export class MetadataFollower {
   #apply(replayed: ReplayResult, change: ImageChange): void {
     const problem = incompatibilityReason(replayed);
     if (problem !== undefined) return this.#options.onUnreadable(problem);
-    const { image, rejected: rejected } = replayed;
+    const { image, rejected } = replayed;
     if (rejected !== undefined) {
       this.#options.logger.error(
         'metadata-change-rejected',

@@ -68,7 +68,9 @@ export class Registration {
       : undefined;
   }
 
-  /** Builds the request, from which the controller decides which replicas are suspect (rule 6.6). */
+  /**
+   * Builds the request, from which the controller decides which replicas are suspect (rule 6.6).
+   */
   buildRequest({ clients, peers }: AdvertisedAddresses): RegisterBrokerRequest {
     const { nodeId, incarnationId, storageId, bootId, directory, logs, rack } = this.#options;
     const { epoch, stamp } = this.#saved;
@@ -122,8 +124,9 @@ export class Registration {
 
   /**
    * Detects that the registration is gone, after `cluster remove` or a lost quorum. Only metadata
-   * proves this: a controller that rejects a heartbeat may just be behind. The process keeps running,
-   * because its controller may still vote and a supervisor's restart would register it again.
+   * proves this: a controller that rejects a heartbeat may just be behind. The process keeps
+   * running, because its controller may still vote and a supervisor's restart would register it
+   * again.
    */
   onImage(image: MetadataImage): void {
     const { nodeId, logger } = this.#options;

@@ -23,7 +23,9 @@ const maxLogsPerDeletion = 1_000;
 export class LogProvisioner {
   readonly #options: LogProvisionerOptions;
   readonly #onAvailable: (keys: readonly LogKey[]) => void;
-  /** Each log's latest pending deletion. A replica can return and leave again before one has run. */
+  /**
+   * Each log's latest pending deletion. A replica can return and leave again before one has run.
+   */
   readonly #pendingDeletions = new Map<string, readonly LogKey[]>();
   /** Logs being quarantined. No new log is created in their place meanwhile. */
   readonly #quarantining = new Set<string>();
@@ -42,7 +44,8 @@ export class LogProvisioner {
 
   /**
    * Quarantines all logs but the assigned ones at start-up. On a full disk this finishes in the
-   * background, because only a running node can free space. A shutdown leaves the rest for next time.
+   * background, because only a running node can free space. A shutdown leaves the rest for next
+   * time.
    */
   async quarantineUnassigned(assigned: readonly LogKey[], isStopped: () => boolean): Promise<void> {
     const names = new Set(assigned.map(logName));
@@ -68,8 +71,8 @@ export class LogProvisioner {
   }
 
   /**
-   * Marks logs as being removed and returns the task that removes them. Pending deletions are merged,
-   * because each costs several flushes and new replicas wait behind all of them.
+   * Marks logs as being removed and returns the task that removes them. Pending deletions are
+   * merged, because each costs several flushes and new replicas wait behind all of them.
    */
   planRemoval(removed: readonly LogKey[], mode: 'delete' | 'quarantine'): () => Promise<void> {
     const keys = removed.filter((key) => !this.#quarantining.has(logName(key)));
@@ -136,8 +139,8 @@ export class LogProvisioner {
 }
 
 /**
- * Resolves to true if the operation found no space for a directory entry. Other errors are rethrown,
- * including a flush on a full disk, which must never be retried (rule B5.2).
+ * Resolves to true if the operation found no space for a directory entry. Other errors are
+ * rethrown, including a flush on a full disk, which must never be retried (rule B5.2).
  */
 async function hitsFullDisk(operation: Promise<unknown>): Promise<boolean> {
   try {

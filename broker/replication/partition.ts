@@ -86,7 +86,9 @@ export interface Partition {
 
   /** The replicas known to have stored everything below `endOffset`, this one first. */
   storedBy(endOffset: Offset): NodeId[];
-  /** On a leader: the reported log start offset of each other replica that could be elected next. */
+  /**
+   * On a leader: the reported log start offset of each other replica that could be elected next.
+   */
   electableLogStarts(): Map<NodeId, number>;
   /** This replica's offsets and, on a leader, those of each follower that has opened a stream. */
   progress(): ReplicaProgress[];

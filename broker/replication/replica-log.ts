@@ -170,9 +170,9 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Like `read`, for callers that release the result so that its buffers can be reused. */
-  borrow(from: Offset, { maxBytes: bytesMax, below }: ReadRange): LogRead | Promise<LogRead> {
+  borrow(from: Offset, { maxBytes, below }: ReadRange): LogRead | Promise<LogRead> {
     try {
-      const found = this.#log.read({ from, maxBytes: bytesMax, upTo: below });
+      const found = this.#log.read({ from, maxBytes, upTo: below });
       return found instanceof Promise ? found.catch(this.corruptFiles.rethrow) : found;
     } catch (error) {
       // Retention may have deleted the offset since the read was decided.
@@ -225,8 +225,9 @@ export class ReplicaLog implements LogListener {
         const message = `truncation offset ${to} is inside a batch; the log now ends at ${end}`;
         return this.#fail('DAMAGED_LOG', new HighwaterError('DAMAGED_LOG', message));
       }
-      // Either the log started inside a batch, or a concurrent deletion passed `to`. Nothing is left
-      // to keep. A log that was closed in the meantime is left as if the process had crashed here.
+      // Either the log started inside a batch, or a concurrent deletion passed `to`. Nothing is
+      // left to keep. A log that was closed in the meantime is left as if the process had crashed
+      // here.
       if (this.#log.checkAppend(0) !== 'CLOSED') await this.#log.resetTo(to);
     });
   }
@@ -324,12 +325,16 @@ class CorruptFiles {
     return this.#queue.pop();
   }
 
-  /** The scrub found nothing, as can happen in an active segment. Allows the file to queue again. */
+  /**
+   * The scrub found nothing, as can happen in an active segment. Allows the file to queue again.
+   */
   forget(path: string): void {
     this.#seen.delete(path);
   }
 
-  /** Requeues a file that could not be scrubbed or repaired. A stopped replica would not reread it. */
+  /**
+   * Requeues a file that could not be scrubbed or repaired. A stopped replica would not reread it.
+   */
   requeue(path: string): void {
     if (!this.#queue.includes(path)) this.#queue.push(path);
     this.#onNew();

@@ -251,7 +251,7 @@ export class ReplicaManager {
   #dropTopic({ topicId, partitions }: TopicImage): void {
     const local = partitions
       .values()
-      .filter((replica) => replica.replicas.includes(this.#options.nodeId));
+      .filter(({ replicas }) => replicas.includes(this.#options.nodeId));
     this.#drop(local.map(({ partition }) => ({ topicId, partition })));
   }
 

@@ -138,9 +138,9 @@ export class ReplicaRepair {
 const refillPollMs = 50;
 
 /**
- * Remembers how long each log was before a repair truncated it. The leader may already have proposed
- * the replica for the ISR, and the controller does not learn of the truncation. A replica admitted
- * for records that it no longer has must stay suspect until it has them again (rule 6.6).
+ * Remembers how long each log was before a repair truncated it. The leader may already have
+ * proposed the replica for the ISR, and the controller does not learn of the truncation. A replica
+ * admitted for records that it no longer has must stay suspect until it has them again (rule 6.6).
  */
 export class RepairTracker {
   readonly #logs: LogDirectory;

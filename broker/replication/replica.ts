@@ -54,7 +54,7 @@ interface Addition {
   /** Until the new replica connects, its lag counts from this time. */
   readonly atMs: number;
   /**
-   * Only records below this offset are throttled. If it were taken anew for each stream, a
+   * Only records below this offset are throttled. If it were sampled again for each stream, a
    * reassignment slower than the producers would fall further behind with every reconnect.
    */
   readonly logEnd: Offset;

@@ -200,7 +200,8 @@ export class ReplicationStreams {
           ...handlers,
           onOpen: () => connection.backoff.reset(),
         }),
-      // Occasional rejections from a leader with stale metadata must not add up on a long-lived link.
+      // Occasional rejections from a leader with stale metadata must not add up on a long-lived
+      // link.
       onOpenAccepted: () => connection.backoff.reset(),
       onClosed: () => {
         connection.receiver = undefined;

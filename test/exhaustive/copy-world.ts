@@ -1,10 +1,10 @@
 /**
- * Copies of a test world, and the text by which two worlds are the same. Committed facts and records
- * are immutable and shared.
+ * Copies and compares test worlds. Committed metadata and records are immutable, so they are
+ * shared.
  */
 import type { PartitionState, Role } from '../../broker/replication/core/state.ts';
-import { ends } from '../scenario/replication/network.ts';
-import type { TestBroker, World } from '../scenario/replication/world.ts';
+import { endpointsOf } from '../scenario/replication/network.ts';
+import type { TestBroker, World } from '../scenario/replication/world-state.ts';
 
 export function copyWorld(world: World): World {
   const { controller, ghost } = world;
@@ -12,7 +12,7 @@ export function copyWorld(world: World): World {
     ...world,
     controller: {
       ...controller,
-      answers: [...controller.answers],
+      reports: [...controller.reports],
       registered: new Map(controller.registered),
       versions: [...controller.versions],
     },
@@ -28,19 +28,16 @@ export function copyWorld(world: World): World {
   };
 }
 
-/**
- * What tells two worlds apart as far as the future goes. Links are independent of each other, and time
- * stands still.
- */
+/** A key that is equal for worlds with the same possible futures. Time does not advance here. */
 export function worldKey(world: World): string {
   const { controller } = world;
-  // Links are ordered, one independent of the other: sorting by link keeps the order within each.
+  // Only the order within each link matters, and a stable sort by link preserves it.
   const messages = world.messages
-    .map((message) => [ends(message).join(), JSON.stringify(message)] as const)
+    .map((message) => [endpointsOf(message).join(), JSON.stringify(message)] as const)
     .sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
   return JSON.stringify([
     [controller.leader, controller.leaderEpoch, controller.partitionEpoch, controller.isr],
-    [controller.elr, controller.semiSyncMembers, controller.suspects, controller.answers],
+    [controller.elr, controller.semiSyncMembers, controller.suspects, controller.reports],
     controller.versions.length,
     world.brokers.map(brokerKey),
     messages,

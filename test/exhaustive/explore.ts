@@ -1,15 +1,19 @@
 /**
- * Breadth-first exploration of a small partition: from the first world, every action that can happen,
- * in every order, up to the bounds of the configuration. Worlds that are the same are visited once.
+ * A breadth-first model checker for a small partition. It tries every possible action in every
+ * order within the given bounds, and visits equal worlds once.
  */
 
 import type { Follower } from '../../broker/replication/core/state.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { checkWorld } from '../scenario/replication/checks.ts';
-import { decide, fence, openRound } from '../scenario/replication/controller-twin.ts';
-import { deliver, describe, refill } from '../scenario/replication/messages.ts';
-import { ends, settle } from '../scenario/replication/network.ts';
-import { produce } from '../scenario/replication/producing.ts';
+import {
+  deliver,
+  describeMessage,
+  endpointsOf,
+  markRefilled,
+  settle,
+} from '../scenario/replication/network.ts';
+import { decide, fence, openElection } from '../scenario/replication/test-controller.ts';
 import { Violation } from '../scenario/replication/violation.ts';
 import {
   applyMetadata,
@@ -20,10 +24,10 @@ import {
   feed,
   flush,
   persist,
+  produce,
   restart,
-  type World,
-  type WorldOptions,
 } from '../scenario/replication/world.ts';
+import type { World, WorldOptions } from '../scenario/replication/world-state.ts';
 import { copyWorld, worldKey } from './copy-world.ts';
 
 export interface Bounds {
@@ -32,16 +36,15 @@ export interface Bounds {
   readonly epochs: number;
   readonly crashes: number;
   readonly fences: number;
-  /** Begins once all streams are started, not with a cluster that has only been created. */
+  /** Starts from a world whose replication streams are already open. */
   readonly startsSettled?: boolean;
   /**
-   * Links between replicas are quick, and so are answers to rounds and writes of a verified epoch: they
-   * are done before anything else happens. What is left to chance: metadata, flushes, copies, proposals
-   * and their answers, fences and rounds.
+   * Shrinks the search by completing stream messages, election reports and verified-epoch writes at
+   * once. Metadata, flushes, record copies, proposals, fencing and elections are still interleaved.
    */
   readonly isQuick?: boolean;
-  /** Visits no more worlds than this; the result says whether that was all. */
-  readonly statesMax: number;
+  /** The search stops after this many worlds and reports itself as incomplete. */
+  readonly maxStates: number;
 }
 
 export interface Exploration {
@@ -49,7 +52,7 @@ export interface Exploration {
   readonly transitions: number;
   readonly depth: number;
   readonly isComplete: boolean;
-  /** The shortest way to a broken promise. */
+  /** The shortest path to a violated invariant. */
   readonly violation: { readonly message: string; readonly path: readonly string[] } | undefined;
 }
 
@@ -88,7 +91,7 @@ export function explore(bounds: Bounds): Exploration {
   while (level.length > 0) {
     const next: Visited[] = [];
     for (const visited of level) {
-      for (const [name, act, cost] of actionsOf(visited, bounds)) {
+      for (const [name, act, cost] of possibleActions(visited, bounds)) {
         const world = copyWorld(visited.world);
         transitions++;
         try {
@@ -105,7 +108,7 @@ export function explore(bounds: Bounds): Exploration {
         if (seen.has(key)) continue;
         seen.add(key);
         next.push({ world, crashes, fences, from: visited, by: name });
-        if (seen.size >= bounds.statesMax) return done(false);
+        if (seen.size >= bounds.maxStates) return done(false);
       }
     }
     level = next;
@@ -115,29 +118,29 @@ export function explore(bounds: Bounds): Exploration {
 }
 
 /** Everything that may happen next. */
-function actionsOf(visited: Visited, bounds: Bounds): Action[] {
+function possibleActions(visited: Visited, bounds: Bounds): Action[] {
   const { world } = visited;
   const { controller, messages } = world;
   const channels = new Set<string>();
   const actions: Action[] = [];
   for (const [index, message] of messages.entries()) {
-    // A link is ordered: of what one node sent to another, the oldest arrives first.
-    const channel = ends(message).join();
+    // Links are FIFO, so only the oldest message on each can be delivered.
+    const channel = endpointsOf(message).join();
     if (channels.has(channel)) continue;
     channels.add(channel);
-    actions.push([`deliver ${describe(message)}`, (next) => deliver(next, index)]);
+    actions.push([`deliver ${describeMessage(message)}`, (next) => deliver(next, index)]);
   }
   if (controller.leader === undefined) {
     actions.push([
       'decide',
       (next) => {
         decide(next.controller);
-        refill(next);
+        markRefilled(next);
       },
     ]);
   } else {
     if (controller.leaderEpoch < bounds.epochs) {
-      actions.push(['round', (next) => openRound(next.controller)]);
+      actions.push(['election', (next) => openElection(next.controller)]);
     }
     if (visited.fences < bounds.fences) {
       for (const node of controller.isr) {
@@ -146,11 +149,11 @@ function actionsOf(visited: Visited, bounds: Bounds): Action[] {
       }
     }
   }
-  for (const { node } of world.brokers) actions.push(...actionsAt(visited, bounds, node));
+  for (const { node } of world.brokers) actions.push(...nodeActions(visited, bounds, node));
   return actions;
 }
 
-function actionsAt(visited: Visited, bounds: Bounds, node: NodeId): Action[] {
+function nodeActions(visited: Visited, bounds: Bounds, node: NodeId): Action[] {
   const { world } = visited;
   const broker = brokerOf(world, node);
   if (!broker.isUp) return [[`restart ${node}`, (next) => restart(next, node)]];
@@ -189,7 +192,7 @@ function actionsAt(visited: Visited, bounds: Bounds, node: NodeId): Action[] {
   return actions;
 }
 
-/** Does what a quick world does by itself, one thing at a time, checked after each. */
+/** Runs the actions that `isQuick` makes immediate, checking the invariants after each. */
 function runQuickly(world: World): void {
   for (let next = quickAction(world); next !== undefined; next = quickAction(world)) {
     next();
@@ -220,7 +223,7 @@ const quick: ReadonlySet<string> = new Set([
   'resign',
 ]);
 
-/** The driver paces its attempts: one that would only be refused is left out. */
+/** Used to skip open requests that could only be rejected. */
 function leads(world: World, { leader, epoch }: Follower): boolean {
   const { isUp, core } = brokerOf(world, leader);
   return isUp && core.role.kind === 'leader' && core.role.epoch === epoch;

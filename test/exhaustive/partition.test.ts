@@ -1,11 +1,10 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { breakRule } from '../scenario/replication/break-rule.ts';
 import { type Bounds, explore } from './explore.ts';
 
 /**
- * Goal: on a small partition every order of events is tried. The configuration of two replicas is
- * complete; that of three is cut at a number of states (`STATES=1000000` goes further). The counts
- * are printed. The wide tests have larger ones.
+ * The two-replica search is complete. The three-replica one stops at a state limit, which
+ * `STATES=1000000` raises. Larger searches are in test/wide.
  */
 const pair: Bounds = {
   options: { replicas: 2, minInsyncReplicas: 2, semiSyncReplicas: 2 },
@@ -13,7 +12,7 @@ const pair: Bounds = {
   epochs: 2,
   crashes: 0,
   fences: 0,
-  statesMax: 200_000,
+  maxStates: 200_000,
 };
 const loosePair: Bounds = {
   ...pair,
@@ -28,35 +27,35 @@ const trio: Bounds = {
   crashes: 1,
   fences: 1,
   startsSettled: true,
-  statesMax: Number(process.env['STATES'] ?? '15000'),
+  maxStates: Number(process.env['STATES'] ?? '15000'),
 };
 
-describe('the partition core, breadth first', () => {
-  test.each([
+describe('exhaustive search of the replication core', () => {
+  it.each([
     ['2 replicas from their creation, 1 record, 2 epochs', pair, 7_000],
-    ['3 replicas, 2 records, 3 epochs, a crash, a fence', trio, trio.statesMax],
+    ['3 replicas, 2 records, 3 epochs, a crash, a fence', trio, trio.maxStates],
   ] as const)(
-    '%s: no order of events breaks a promise',
-    (name, bounds, least) => {
+    'finds no violation with %s',
+    (name, bounds, minStates) => {
       const found = explore(bounds);
       const { states, transitions, depth, isComplete } = found;
-      const extent = isComplete ? 'complete' : `cut at depth ${depth}`;
+      const extent = isComplete ? 'complete' : `stopped at depth ${depth}`;
       console.log(`${name}: ${states} states, ${transitions} transitions, ${extent}`);
       expect(found.violation).toBeUndefined();
       expect(isComplete).toBe(bounds !== trio);
-      // Fails where actions silently stop being possible.
-      expect(states).toBeGreaterThanOrEqual(least);
+      // Guards against a change that silently disables actions.
+      expect(states).toBeGreaterThanOrEqual(minStates);
     },
     60_000,
   );
 
-  test('a watermark that does not wait for the maximal ISR is found in four actions', () => {
+  it('finds a four-step violation if the high watermark ignores the maximal ISR', () => {
     const options = { ...loosePair.options, ...breakRule('waitsForMaximalIsr') };
     const { violation } = explore({ ...loosePair, options });
     expect(violation?.path).toEqual(['fence 2', 'metadata 1', 'produce 1', 'flush 1']);
   });
 
-  test('a leader that leads on after its restart is found in two actions', () => {
+  it('finds a two-step violation if a restarted leader resumes its epoch', () => {
     const options = { ...loosePair.options, ...breakRule('forfeitsEpoch') };
     const { violation } = explore({ ...loosePair, options, crashes: 1 });
     expect(violation?.path).toEqual(['crash 1', 'restart 1']);

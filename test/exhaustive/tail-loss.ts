@@ -1,8 +1,9 @@
 /**
- * Exhaustive search of elections after crashes in which replicas silently lose the end of their log.
+ * Exhaustive search of elections after crashes in which replicas silently lose the end of their
+ * log.
  *
- * Replication is reduced to atomic steps so that the search can finish several epochs. The partition
- * state changes and the election are the controller's own code.
+ * Replication is reduced to atomic steps so that the search can finish several epochs. The
+ * partition state changes and the election are the controller's own code.
  */
 
 import { type LogTrust, releasePartitions } from '../../controller/state/core/brokers/fencing.ts';
@@ -120,7 +121,7 @@ class TailLossModel {
     return { ...model, acknowledged: log.slice(0, end) };
   }
 
-  *steps(model: Model): Generator<Step> {
+  *steps(model: Model): Generator<Step, void> {
     const { leader, replicas, leaderEpoch } = model.partition;
     for (const node of replicas) {
       if (node !== leader || leaderEpoch < this.#options.maxEpoch)
@@ -134,7 +135,7 @@ class TailLossModel {
     }
   }
 
-  *#failures(model: Model, node: NodeId): Generator<Step> {
+  *#failures(model: Model, node: NodeId): Generator<Step, void> {
     const { copies, checksVerifiedEnd = true } = this.#options;
     yield [`fence ${node}`, this.#release(model, node, 'intact')];
     yield [`crash ${node}`, this.#release(model, node, 'unconfirmed')];
@@ -150,7 +151,7 @@ class TailLossModel {
     }
   }
 
-  *#replication(model: Model, leader: NodeId): Generator<Step> {
+  *#replication(model: Model, leader: NodeId): Generator<Step, void> {
     const { partition, acknowledged } = model;
     const { log, verifiedEnd: epochStart } = replicaOf(model, leader);
     const change = (sets: Partial<PartitionState>): Model => ({
@@ -194,7 +195,7 @@ class TailLossModel {
 
   #elect(model: Model, responders: readonly NodeId[]): Model | undefined {
     const { partition } = model;
-    const answers = responders.map((node) => {
+    const reports = responders.map((node) => {
       const { log, verifiedEpoch } = replicaOf(model, node);
       return {
         nodeId: node,
@@ -207,7 +208,7 @@ class TailLossModel {
     const verdict = evaluateElection(
       {
         ...partition,
-        reports: answers,
+        reports,
         minInsyncReplicas: this.#options.copies,
         reachable: [],
         decidableSinceMs: undefined,
@@ -231,7 +232,9 @@ class TailLossModel {
   }
 }
 
-/** The log ends of the ISR, largest first. A member that has not verified the epoch counts as -1. */
+/**
+ * The log ends of the ISR, largest first. A member that has not verified the epoch counts as -1.
+ */
 function storedEnds(model: Model): number[] {
   return model.partition.isr
     .map((node) => replicaOf(model, node))

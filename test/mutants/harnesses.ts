@@ -10,9 +10,12 @@ import { runRandomizedHistory } from '../controller/state/randomized-history.ts'
 import { searchTailLoss } from '../exhaustive/tail-loss.ts';
 import { runRandomizedQuorum } from '../scenario/raft/randomized.ts';
 import { breakRule } from '../scenario/replication/break-rule.ts';
-import { walkLag } from '../scenario/replication/lag-walk.ts';
+import { runRandomLagTest } from '../scenario/replication/random-lag-run.ts';
+import {
+  type RandomRunOptions,
+  runRandomPartitionTest,
+} from '../scenario/replication/random-partition-run.ts';
 import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
-import { type WalkOptions, walk } from '../scenario/replication/walk.ts';
 import { brokenNodeRules } from '../sim/cluster/broken-rules.ts';
 import { moveAwayAndBack, records } from '../sim/cluster/moved-back.ts';
 import { readAfterSemiSyncWrite } from '../sim/cluster/replicated-topic.ts';
@@ -32,21 +35,21 @@ export interface Harness {
 }
 
 const three = { replicas: 3, semiSyncReplicas: 2, minInsyncReplicas: 2, steps: 400 };
-const decided = { ...three, steps: 600, isProduction: true, recordsMax: 30 };
+const decided = { ...three, steps: 600, isProduction: true, maxRecords: 30 };
 
 /** The cheapest first. */
 export const harnesses: readonly Harness[] = [
   walkOf('walk of a partition', three),
   walkOf('walk, disks replaced', { ...three, replacesDisks: true }),
-  walkOf('walk, sessions and leases', { ...three, hasSessions: true, recordsMax: 20 }),
-  walkOf('walk, over budget', { ...three, isOverBudget: true, recordsMax: 20 }),
-  walkOf('walk, slow cuts', { ...three, cutsSlowly: true, recordsMax: 20 }),
+  walkOf('walk, sessions and leases', { ...three, hasSessions: true, maxRecords: 20 }),
+  walkOf('walk, over budget', { ...three, isOverBudget: true, maxRecords: 20 }),
+  walkOf('walk, slow cuts', { ...three, truncatesSlowly: true, maxRecords: 20 }),
   {
     name: 'walk of a leader',
     cores: ['replica'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walkLag(seed, { steps: 300, broken: brokenOf('replica', mutant) })),
+      whatBroke(() => runRandomLagTest(seed, { steps: 300, broken: brokenOf('replica', mutant) })),
   },
   {
     name: 'walk of a lease',
@@ -79,7 +82,7 @@ export const harnesses: readonly Harness[] = [
   },
   walkOf('walk, controller decides', decided),
   walkOf('walk, controller decides, disks replaced', { ...decided, replacesDisks: true }),
-  walkOf('walk, leaders cut off', { ...decided, cutsOffLeaders: true }),
+  walkOf('walk, leaders cut off', { ...decided, isolatesLeaders: true }),
   {
     name: 'walk of decisions',
     cores: ['cluster'],
@@ -160,13 +163,13 @@ export const harnesses: readonly Harness[] = [
   },
 ];
 
-function walkOf(name: string, options: WalkOptions): Harness {
+function walkOf(name: string, options: RandomRunOptions): Harness {
   return {
     name,
     cores: options.isProduction === true ? ['replica', 'round', 'cluster'] : ['replica', 'round'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walk(seed, { ...options, broken: partitionRule(mutant) })),
+      whatBroke(() => runRandomPartitionTest(seed, { ...options, broken: partitionRule(mutant) })),
   };
 }
 
@@ -226,6 +229,6 @@ function nodeRulesOf(mutant: Mutant | undefined): ReturnType<typeof brokenNodeRu
   return mutant === undefined ? undefined : brokenNodeRules(nameOf(mutant));
 }
 
-function partitionRule(mutant: Mutant | undefined): WalkOptions['broken'] {
+function partitionRule(mutant: Mutant | undefined): RandomRunOptions['broken'] {
   return brokenOf('replica', mutant) ?? brokenOf('round', mutant) ?? brokenOf('cluster', mutant);
 }

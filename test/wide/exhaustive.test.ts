@@ -6,7 +6,7 @@ import { explore } from '../exhaustive/explore.ts';
  * every order, as far as the number of states allows (`STATES=1000000` goes further). It is cut: the
  * whole of it is out of reach. Links between replicas are quick here, or it would be cut much earlier.
  */
-const statesMax = Number(process.env['STATES'] ?? '100000');
+const maxStates = Number(process.env['STATES'] ?? '100000');
 
 test('no order of events of three replicas with quick links breaks a promise', () => {
   const found = explore({
@@ -17,13 +17,13 @@ test('no order of events of three replicas with quick links breaks a promise', (
     fences: 1,
     startsSettled: true,
     isQuick: true,
-    statesMax,
+    maxStates,
   });
   const { states, transitions, depth, isComplete } = found;
   console.log(`${states} states, ${transitions} transitions, cut at depth ${depth}`);
   expect(found.violation).toBeUndefined();
   expect(isComplete).toBe(false);
-  expect(states).toBe(statesMax);
+  expect(states).toBe(maxStates);
 }, 300_000);
 
 test('no order of events of two replicas of which one is enough, with a fence, breaks a promise', () => {
@@ -34,7 +34,7 @@ test('no order of events of two replicas of which one is enough, with a fence, b
     crashes: 0,
     fences: 1,
     startsSettled: true,
-    statesMax: 200_000,
+    maxStates: 200_000,
   });
   expect(found.violation).toBeUndefined();
   expect(found.isComplete).toBe(true);

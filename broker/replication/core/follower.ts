@@ -117,7 +117,7 @@ function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionSt
 }
 
 /**
- * An empty log agrees with any leader, but its start offset may come from a lost history in which
+ * An empty log agrees with any leader, but its start offset may come from a lost history, in which
  * case the leader has reused the offsets below it. If this replica joined the ISR without those
  * records and later led, it would delete them everywhere.
  */

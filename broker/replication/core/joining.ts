@@ -95,9 +95,9 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
   const replicas = state.metadata?.replicas ?? [];
   const { isr } = leader.committed;
   if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and tick.
-  // An uncleanly elected leader admits no follower until it has verified its epoch. That follower could
-  // decide an election without this replica, which stays eligible yet may have to empty its log
-  // (rule 6.6).
+  // An uncleanly elected leader admits no follower until it has verified its epoch. That follower
+  // could decide an election without this replica, which stays eligible yet may have to empty its
+  // log (rule 6.6).
   if (predatesUncleanElection(state.verifiedEpoch, state.metadata?.uncleanEpoch))
     return noCandidates;
   const maxLagMs = state.metadata?.settings.maxLagTimeMs ?? Infinity;

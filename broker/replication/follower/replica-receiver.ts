@@ -360,7 +360,9 @@ const rejectionCodes = [
   'STALE_BROKER_EPOCH',
 ] as const;
 
-/** Splits at the entry limit. Closes go last, so a slot opened and closed in one tick ends closed. */
+/**
+ * Splits at the entry limit. Closes go last, so a slot opened and closed in one tick ends closed.
+ */
 function* splitFrames({ open, reports, close }: FollowerFrame): Generator<FollowerFrame> {
   const maxEntries = limits.maxLinkFrameEntries;
   const beforeClose = open.length + reports.length;

@@ -41,7 +41,9 @@ export class FeedSlot implements LogSubscriber {
   readonly number: number;
   readonly replica: Replica;
   readonly stream: number;
-  /** The follower's incarnation. A later one can connect while this link looks alive (rule B1.3). */
+  /**
+   * The follower's incarnation. A later one can connect while this link looks alive (rule B1.3).
+   */
   readonly brokerEpoch: BrokerEpoch;
   readonly #feed: SlotFeed;
   #isStarted = false;
@@ -111,7 +113,9 @@ export class FeedSlot implements LogSubscriber {
     return this.#nextOffset < this.#throttledBelow;
   }
 
-  /** Batch entries carry the high watermark but not the log start offset, which is sent separately. */
+  /**
+   * Batch entries carry the high watermark but not the log start offset, which is sent separately.
+   */
   get hasUnsentLogStart(): boolean {
     return this.#logStartToSend !== this.#logStartSent;
   }
@@ -208,7 +212,9 @@ export class FeedSlot implements LogSubscriber {
     });
   }
 
-  /** Returns the next batches, a promise if they need the disk, or undefined if they were deleted. */
+  /**
+   * Returns the next batches, a promise if they need the disk, or undefined if they were deleted.
+   */
   readNext(maxBytes: number): LogRead | Promise<LogRead> | undefined {
     const { log } = this.replica;
     const fetched = this.#fetched;

@@ -324,7 +324,9 @@ class FeedFrame {
     this.#watermarks.push(entry);
   }
 
-  /** Sends the frame with the given open responses. Returns false if the stream is out of credit. */
+  /**
+   * Sends the frame with the given open responses. Returns false if the stream is out of credit.
+   */
   send(stream: LinkStream, opened: WireOpenResponse[], onSent: () => void): boolean {
     const reads = this.#reads;
     const entries = { opened, batches: this.#batches, watermarks: this.#watermarks };

@@ -18,15 +18,15 @@ function setup() {
   return {
     time,
     clock,
-    told: logged,
-    hear: observe,
+    logged,
+    observe,
     heldBackMs: () => clock.wall() - cluster.confirmed(),
   };
 }
 
 describe('ClusterTime', () => {
   it('caps the local clock at the latest peer clock', () => {
-    const { hear: observe, heldBackMs } = setup();
+    const { observe, heldBackMs } = setup();
     expect(heldBackMs()).toBe(0);
     observe(2, -2 * hourMs);
     observe(1, 0);
@@ -38,7 +38,7 @@ describe('ClusterTime', () => {
   });
 
   it('advances without new samples and ignores jumps of the local clock', async () => {
-    const { time, clock, hear: observe, heldBackMs } = setup();
+    const { time, clock, observe, heldBackMs } = setup();
     observe(2, 0);
     await time.advance(hourMs);
     expect(heldBackMs()).toBe(0);
@@ -47,7 +47,7 @@ describe('ClusterTime', () => {
   });
 
   it('drops the sample of a fast clock whose node went down', async () => {
-    const { time, clock, hear: observe, heldBackMs } = setup();
+    const { time, clock, observe, heldBackMs } = setup();
     observe(2, 2 * hourMs);
     await time.advance(hourMs);
     observe(3, 0);
@@ -56,7 +56,7 @@ describe('ClusterTime', () => {
   });
 
   it('logs clock skew once, and does not mistake a delayed response for skew', async () => {
-    const { time, told: logged, hear: observe } = setup();
+    const { time, logged, observe } = setup();
     await time.advance(hourMs);
     observe(2, -hourMs, 0);
     expect(logged).toEqual([]);

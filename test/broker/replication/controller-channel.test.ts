@@ -154,7 +154,7 @@ describe('ControllerChannel with a late response', () => {
     const link = { clock: net.time.clock, logger: silentLogger };
     const pending: ((code: string) => void)[] = [];
     const alter = controlHandler(controlMethods.alterPartitions, async ({ partitions }) => {
-      const code = await new Promise<string>((answer) => pending.push(answer));
+      const code = await new Promise<string>((resolve) => pending.push(resolve));
       const sets = { isr: [], semiSyncMembers: [], semiSyncReplicas: 0 };
       return {
         partitions: partitions.map(({ topicId, partition }) => ({
@@ -224,13 +224,15 @@ describe('ControllerChannel with a late response', () => {
 });
 
 describe('ControllerChannel batching', () => {
-  /** The largest ISR gives the largest proposals. With five replicas, this takes 5,000 partitions. */
+  /**
+   * The largest ISR gives the largest proposals. With five replicas, this takes 5,000 partitions.
+   */
   const isr = Array.from({ length: limits.maxReplicationFactor }, (_, at) => nodeId(101 + at));
   const count = 1_000;
   const incarnation = brokerEpoch(12_345_678);
 
   /** The replica of a leader whose followers stopped a minute ago. */
-  function leaderOf(partition: number, answered: () => void): PartitionDriver {
+  function leaderOf(partition: number, accepted: () => void): PartitionDriver {
     const stopped = { phase: 'closed', storedEnd: offset(123_456), caughtUpMs: 0 };
     const followers = new Map(isr.slice(1).map((node) => [node, stopped]));
     const role = { kind: 'leader', committed: { isr }, followers, servedMs: 60_000 };
@@ -240,7 +242,7 @@ describe('ControllerChannel batching', () => {
       log: { ...log, bytesBetween: () => Promise.resolve(1_234_567_890) },
       state: { role, log, rules: { lagsWithoutStream: true }, metadata: undefined },
       step: (input: { response: { kind: string } }) =>
-        input.response.kind === 'accepted' && answered(),
+        input.response.kind === 'accepted' && accepted(),
     } as unknown as PartitionDriver;
   }
 
@@ -269,10 +271,10 @@ describe('ControllerChannel batching', () => {
       activeController: () => controller.identity.nodeId,
       brokerEpoch: () => incarnation,
     });
-    let answered = 0;
+    let accepted = 0;
     for (let partition = 0; partition < count; partition++)
       channel.propose(
-        leaderOf(partition, () => answered++),
+        leaderOf(partition, () => accepted++),
         {
           ...{ proposal: 1, leaderEpoch: leaderEpoch(150), partitionEpoch: partitionEpoch(300) },
           ...{ leaderBrokerEpoch: incarnation, semiSync: 'keep', semiSyncReplicas: 0 },
@@ -282,7 +284,7 @@ describe('ControllerChannel batching', () => {
     await world.time.advance(900);
     expect(received).toBe(maxInFlightProposals);
     await world.time.advance(2_000);
-    expect([received, answered]).toEqual([count, count]);
+    expect([received, accepted]).toEqual([count, count]);
     channel.close();
     links.close();
     await world.close();

@@ -40,7 +40,8 @@ describe('closing a replica during a truncation', () => {
   const key = { topicId: theTopic, partition: partitionNumber(0) };
 
   /**
-   * Node 2 follows with two batches of two records, and has begun a slow truncation of its idle log.
+   * Node 2 follows with two batches of two records, and has begun a slow truncation of its idle
+   * log.
    */
   async function startTruncation({ start, to }: { readonly start: number; readonly to: number }) {
     const { world, manager, node } = await createManager();

@@ -88,7 +88,9 @@ describe('PartitionDriver during a truncation', () => {
     expect(driver.state.log).toMatchObject({ end: 2, stored: 2, isTruncating: false });
   });
 
-  /** Node 1 has three records of epoch 1, and is elected in epoch 4 while truncating to offset 1. */
+  /**
+   * Node 1 has three records of epoch 1, and is elected in epoch 4 while truncating to offset 1.
+   */
   async function electedWhileTruncating() {
     const { world, driver, produce, dial } = await startLeaderWithLinks();
     await produce();

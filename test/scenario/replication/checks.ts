@@ -1,34 +1,14 @@
-/**
- * What must hold in a test world whatever happens, and the ghost state that knows it: every ack ever
- * given and the greatest watermark ever reached. Names follow the invariants S1…S15.
- */
+/** The safety invariants of a test world, numbered as in docs/rules.md. */
 
 import type { Effect, Receipt } from '../../../broker/replication/core/effects.ts';
+import { decideRead, latestOffset } from '../../../broker/replication/core/reading.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { checkReaders, keepToken, type SessionToken } from './reader-checks.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { Violation } from './violation.ts';
-import type { TestBroker, World } from './world.ts';
+import type { AckedRecord, SessionToken, TestBroker, World } from './world-state.ts';
 
-/** One acknowledged record. */
-interface GivenAck {
-  readonly id: number;
-  readonly at: number;
-  readonly acks: 'semi-sync' | 'all';
-  /** Replicas that had lost their storage, or lost it since. */
-  readonly lostBy: Set<NodeId>;
-}
-
-export interface Ghost {
-  readonly acks: GivenAck[];
-  /** Who led each epoch. */
-  readonly leaders: Map<number, NodeId>;
-  trueWatermark: number;
-  /** Of sessions that have written, the newest last. */
-  readonly tokens: SessionToken[];
-}
-
-/** S14: at the moment of an ack, who must have stored the record has it. */
+/** S14: when a record is acknowledged, every replica that its acks level requires has stored it. */
 export function onAck(
   world: World,
   broker: TestBroker,
@@ -38,7 +18,8 @@ export function onAck(
   const at = receipt.baseOffset;
   if (world.options.isOverBudget === true) return;
   world.trace?.push(`${broker.node}: ack ${acks} of ${id} at ${at}`);
-  if (broker.records[at]?.id !== id) throw new Violation(`ack of ${id} at ${at}, not its place`);
+  if (broker.records[at]?.id !== id)
+    throw new Violation(`record ${id} acked at wrong offset ${at}`);
   if (broker.storedEnd <= at && acks !== 'none') throw new Violation(`S14 unflushed ack of ${id}`);
   if (!broker.core.isLeaseHeld && (acks === 'none' || acks === 'leader')) {
     throw new Violation(`S25 ack of ${id} without a lease`);
@@ -62,12 +43,12 @@ export function onAck(
   }
   const known = world.ghost.acks.some((ack) => ack.id === id && ack.acks === acks);
   if (known) return;
-  // A report may be older than the loss of the disk it spoke of.
+  // The leader may have counted a report from before that disk was lost.
   const lostBy = new Set(lost.map(({ node }) => node));
   world.ghost.acks.push({ id, at, acks, lostBy });
 }
 
-/** S8, S16: what a leader shows to readers is from then on as good as acknowledged at `all`. */
+/** S8, S16: a record visible to readers must be as durable as one acknowledged with acks=all. */
 export function onWatermark(world: World, broker: TestBroker): void {
   const { role, watermark } = broker.core;
   if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
@@ -80,45 +61,47 @@ export function onWatermark(world: World, broker: TestBroker): void {
   }
 }
 
-/** S1 and S9: one leader per epoch, and it has every record acknowledged within its promise. */
+/** S1, S9: each epoch has one leader, which has every record whose guarantee still applies. */
 export function onBecameLeader(world: World, broker: TestBroker): void {
   const { role } = broker.core;
   if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
   const before = world.ghost.leaders.get(role.epoch);
   if (before !== undefined) throw new Violation(`S9 epoch ${role.epoch} led twice`);
   world.ghost.leaders.set(role.epoch, broker.node);
-  // A broker that hears late of an epoch long over leads nobody.
+  // Ignore a broker that learns late about an epoch that is already over.
   if (role.epoch !== world.controller.leaderEpoch) return;
   for (const ack of world.ghost.acks) {
-    if (!isPromised(world, ack) || broker.records[ack.at]?.id === ack.id) continue;
+    if (!isGuaranteed(world, ack) || broker.records[ack.at]?.id === ack.id) continue;
     throw new Violation(
       `S1 leader ${broker.node} of epoch ${role.epoch} lacks ${ack.id}, acked at ${ack.acks}`,
     );
   }
 }
 
-/** S12: a cut below the watermark is not made; within the budget nobody even asks for one. */
-export function onCut(world: World, node: NodeId, effect: CutEffect): void {
+/** S12: committed records are never truncated. Within the fault budget, no replica even halts. */
+export function onTruncation(world: World, node: NodeId, effect: TruncationEffect): void {
   const isOverBudget = world.options.isOverBudget === true;
   if (effect.kind === 'halt' && !isOverBudget) {
-    throw new Violation(`S12 node ${node} would cut to ${effect.truncateTo} below its watermark`);
+    throw new Violation(
+      `S12 node ${node} would truncate to ${effect.truncateTo}, below its watermark`,
+    );
   }
   if (effect.kind === 'truncate' && effect.keepCopy) {
-    throw new Violation(`S12 node ${node} cut to ${effect.to}, below its watermark`);
+    throw new Violation(`S12 node ${node} truncated to ${effect.to}, below its watermark`);
   }
 }
 
-type CutEffect = Extract<Effect, { kind: 'halt' | 'truncate' }>;
+type TruncationEffect = Extract<Effect, { kind: 'halt' | 'truncate' }>;
 
-/** What is checked after every action. */
+/** Runs after every action. */
 export function checkWorld(world: World): void {
   if (world.options.isOverBudget === true) return;
   for (const broker of world.brokers) {
     const { core } = broker;
     if (!broker.isUp) continue;
     if (core.watermark > core.log.end) throw new Violation(`S8 watermark above end`);
-    if (core.log.end !== (broker.cut?.to ?? broker.records.length))
-      throw new Violation('the core lost count');
+    if (core.log.end !== (broker.truncation?.to ?? broker.records.length))
+      throw new Violation('the log end offset in the core differs from the disk');
     if (core.role.kind === 'leader') {
       world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, core.watermark);
     }
@@ -131,7 +114,7 @@ export function checkWorld(world: World): void {
   checkReaders(world);
 }
 
-/** B3.12: who serves knows the metadata up to its registration. */
+/** B3.12: an unfenced broker has applied the metadata up to its registration. */
 function checkServing({ brokers, controller: { production } }: World): void {
   if (production === undefined) return;
   for (const { node, isUp, core, applied } of brokers) {
@@ -164,7 +147,7 @@ function checkLogMatching(world: World): void {
   }
 }
 
-/** S2: everybody who may be elected has stored all that was acknowledged at `all`. */
+/** S2: every electable replica has stored all records acknowledged with acks=all. */
 function checkCandidates(world: World): void {
   const { isr, elr, suspects, production } = world.controller;
   for (const broker of world.brokers) {
@@ -180,30 +163,30 @@ function checkCandidates(world: World): void {
   }
 }
 
-/** S11: an acknowledged record is on as many disks as its level promised, less those that were lost. */
+/** S11: an acknowledged record is on as many disks as its acks level requires, minus lost ones. */
 function checkNoGlobalLoss(world: World): void {
   const { minInsyncReplicas, semiSyncReplicas } = world.options;
   for (const ack of world.ghost.acks) {
-    if (!isPromised(world, ack)) continue;
+    if (!isGuaranteed(world, ack)) continue;
     const disks = world.brokers.filter(
       ({ records, storedEnd }) => records[ack.at]?.id === ack.id && storedEnd > ack.at,
     ).length;
-    const promised = ack.acks === 'all' ? minInsyncReplicas : semiSyncReplicas;
-    if (disks < Math.max(1, promised - ack.lostBy.size)) {
+    const required = ack.acks === 'all' ? minInsyncReplicas : semiSyncReplicas;
+    if (disks < Math.max(1, required - ack.lostBy.size)) {
       throw new Violation(`S11 ${ack.id}, acked at ${ack.acks}, is on ${disks} disks`);
     }
   }
 }
 
 /**
- * The semi-sync promise: no round with fewer than k members missing can lack all holders. So the
- * holders in the set, and those that count as missing, are at least k, until the watermark covers it.
+ * An election that misses fewer than k semi-sync members must include a holder of each record. So
+ * until the record is committed, at least k members must either hold it or count as missing.
  */
 function checkSemiSyncMembers(world: World): void {
   const { semiSyncMembers, suspects } = world.controller;
   if (semiSyncMembers.length === 0) return;
   for (const ack of world.ghost.acks) {
-    if (ack.acks !== 'semi-sync' || !isPromised(world, ack)) continue;
+    if (ack.acks !== 'semi-sync' || !isGuaranteed(world, ack)) continue;
     if (world.ghost.acks.some(({ id, acks }) => id === ack.id && acks === 'all')) continue;
     const counted = world.brokers.filter(({ node, records, storedEnd, hasLostStorage }) => {
       if (!semiSyncMembers.includes(node)) return false;
@@ -211,14 +194,104 @@ function checkSemiSyncMembers(world: World): void {
       return holds || hasLostStorage || suspects.includes(node);
     });
     if (counted.length < world.options.semiSyncReplicas) {
-      throw new Violation(`semi-sync members without ${counted.length} holders of ${ack.id}`);
+      throw new Violation(`only ${counted.length} semi-sync members hold record ${ack.id}`);
     }
   }
 }
 
-/** Whether the faults so far are within what the level promises to survive (docs/guarantees.md). */
-function isPromised(world: World, ack: GivenAck): boolean {
+/** True if the acks level guarantees to survive the faults so far (docs/guarantees.md). */
+function isGuaranteed(world: World, ack: AckedRecord): boolean {
   if (ack.acks === 'semi-sync') return ack.lostBy.size <= world.options.semiSyncReplicas - 1;
   const unfilled = world.brokers.filter((broker) => broker.hasLostStorage).length;
   return unfilled < world.options.minInsyncReplicas;
+}
+
+/** Only the most recent session tokens are checked. */
+const tokensKept = 6;
+
+function keepToken(world: World, token: SessionToken): void {
+  const { tokens } = world.ghost;
+  tokens.push(token);
+  if (tokens.length > tokensKept) tokens.shift();
+}
+
+function checkReaders(world: World): void {
+  for (const broker of world.brokers) {
+    if (!broker.isUp) continue;
+    checkHistory(broker);
+    checkRising(broker);
+    checkEnd(world, broker);
+    checkServed(world, broker);
+    for (const token of world.ghost.tokens) checkSession(broker, token);
+    checkWaiting(broker);
+  }
+}
+
+/** S13: the epoch history matches the records. */
+function checkHistory({ node, core, records, truncation }: TestBroker): void {
+  const { history } = core.log;
+  let entries = 0;
+  let last = -1;
+  for (let at = 0; at < (truncation?.to ?? records.length); at++) {
+    const epoch = records[at]?.epoch ?? 0;
+    if (epoch === last) continue;
+    const entry = history[entries++];
+    if (entry?.epoch !== epoch || entry.startOffset !== at) entries = -1;
+    if (entries < 0) break;
+    last = epoch;
+  }
+  if (entries === history.length) return;
+  throw new Violation(`S13 the history of ${node} is not that of its records`);
+}
+
+/** S8: a leader's high watermark never decreases. */
+function checkRising({ node, core: { role, watermark } }: TestBroker): void {
+  if (role.kind !== 'leader') return;
+  const before = lastWatermarks.get(role) ?? 0;
+  if (watermark < before)
+    throw new Violation(`S8 ${node} goes back from ${before} to ${watermark}`);
+  lastWatermarks.set(role, watermark);
+}
+
+/** The last high watermark seen for each leader role. */
+const lastWatermarks = new WeakMap<object, number>();
+
+/** B1.8: the current leader's latest offset is never below an earlier high watermark. */
+function checkEnd({ controller, ghost }: World, { node, core }: TestBroker): void {
+  if (core.role.kind !== 'leader' || core.role.epoch !== controller.leaderEpoch) return;
+  const latest = latestOffset(core);
+  if (latest !== undefined && latest < ghost.trueWatermark) {
+    throw new Violation(`B1.8 leader ${node} says ${latest}, and ${ghost.trueWatermark} was shown`);
+  }
+}
+
+/** S17: reads stay below the high watermark of some leader. */
+function checkServed({ ghost }: World, { node, core }: TestBroker): void {
+  const request = { offset: core.log.start, position: undefined, token: undefined };
+  const verdict = decideRead(core, request);
+  if (verdict.kind !== 'serve' || verdict.upTo <= ghost.trueWatermark) return;
+  throw new Violation(`S17 ${node} serves up to ${verdict.upTo}, above every watermark`);
+}
+
+/** S16: a session sees its own write, and gets `position-lost` only if that was truncated. */
+function checkSession({ node, core, records }: TestBroker, { id, at, epoch }: SessionToken): void {
+  const token = { epoch: leaderEpoch(epoch), offset: offset(at + 1) };
+  const verdict = decideRead(core, { offset: core.log.start, position: undefined, token });
+  const held = records[at];
+  if (verdict.kind === 'serve' && held?.id !== id) {
+    throw new Violation(`S16 ${node} serves a session without ${id}, which it wrote`);
+  }
+  if (verdict.kind === 'position-lost' && held?.id === id && held.epoch === epoch) {
+    throw new Violation(`S16 ${node} has record ${id} but reports it as lost`);
+  }
+}
+
+/** B1.6: no acks=all request waits below min ISR. */
+function checkWaiting({ node, core }: TestBroker): void {
+  if (core.role.kind !== 'leader') return;
+  const { committed, waiting } = core.role;
+  const minimum = core.metadata?.settings.minInsyncReplicas ?? 1;
+  if (committed.isr.length < minimum && waiting.all.length > 0) {
+    throw new Violation(`B1.6 an acks=all request is waiting at ${node} below min ISR`);
+  }
 }

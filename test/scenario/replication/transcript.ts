@@ -1,27 +1,31 @@
 /**
- * Replays a transcript: one action a line, and after `->` what it must bring about, word for word.
+ * Parses and replays transcripts. Each line is one action, followed by `->` and its exact expected
+ * output, if it has any. Nodes are numbers, and `c` is the controller.
  *
- *   cluster replicas=3 min=2 k=2      the first line
- *   guards RULE…                      with any of these rules broken the transcript must not hold
- *   produce N LEVEL NAME              a producer sends a record; `retry` sends it again
- *   run PLACES                        these nodes (c: the controller) reach each other until quiet
- *   copy A B | flush N | persist N    one record from A to B; a flush; a write of the verified epoch
- *   deliver|drop KIND FROM TO         the oldest such message
- *   close A B                         the link between two nodes breaks
- *   metadata N                        N applies all that was committed
- *   round [N] | decide | replace      the controller: opens a round, decides it, is replaced by another
- *   ask N | fence N | tick N MS       asks N for its answer; removes N from the ISR; time passes at N
- *   crash N [KEPT] | lose N | restart N
- *   hand-over N M                     N is asked to hand over to M
- *   show N | show c
+ *   cluster replicas=3 min=2 k=2   the first line: replication factor, min ISR and semi-sync k
+ *   guards RULE...                 disabling any of these rules must change the results
+ *   produce|retry N ACKS NAME      send or resend a record to N
+ *   run NODES                      let only these nodes communicate, until nothing changes
+ *   copy A B                       replicate one record from A to B
+ *   flush N | persist N            make N's log, or its verified epoch, durable
+ *   deliver|drop KIND FROM TO      deliver or drop the oldest such message
+ *   close A B                      break the link between A and B
+ *   metadata N                     apply all committed metadata on N
+ *   election [N] | decide          open an election, preferring N; try to decide it
+ *   replace                        fail over to another controller
+ *   ask N                          make N repeat its election report
+ *   fence N                        remove N from the ISR
+ *   tick N MS                      advance time on N
+ *   crash N [KEPT]                 kill N, keeping that many unflushed records
+ *   lose N | restart N             replace N's disk with an empty one; start N again
+ *   transfer N M                   ask N to transfer leadership to M
+ *   show N | show c                print the state; `?` marks an unflushed record
  */
 import { type Acks, acksLevels } from '../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { checkWorld } from './checks.ts';
-import { decide, fence, openRound, replaceController } from './controller-twin.ts';
-import { deliver, refill } from './messages.ts';
-import { ends, type Place, settle } from './network.ts';
-import { produce, retry } from './producing.ts';
+import { deliver, type Endpoint, endpointsOf, markRefilled, settle } from './network.ts';
+import { decide, fence, openElection, replaceController } from './test-controller.ts';
 import {
   applyMetadata,
   brokerOf,
@@ -33,12 +37,12 @@ import {
   flush,
   loseStorage,
   persist,
+  produce,
   restart,
-  type World,
-  type WorldOptions,
+  retry,
 } from './world.ts';
+import type { World, WorldOptions } from './world-state.ts';
 
-/** A transcript as written. */
 export interface Transcript {
   readonly options: WorldOptions;
   readonly guards: readonly string[];
@@ -74,27 +78,27 @@ export function parseTranscript(text: string): Transcript {
   };
 }
 
-/** Replays the lines; returns what each brought about. */
+/** Replays the transcript and returns the output of each line. */
 export function replay(transcript: Transcript, options: WorldOptions): string[] {
   const world = createWorld(options);
   const names: string[] = [''];
-  const told = new Set<number>();
+  const printed = new Set<number>();
   return transcript.lines.map(({ action }) => {
-    const said = act(world, action.split(/\s+/), names);
+    const output = act(world, action.split(/\s+/), names);
     checkWorld(world);
-    const answers = [...world.requests.entries()].filter(
-      ([index, { response }]) => response !== '' && !told.has(index),
+    const completed = [...world.requests.entries()].filter(
+      ([index, { response }]) => response !== '' && !printed.has(index),
     );
-    for (const [index] of answers) told.add(index);
-    const replies = answers.map(([, { id, response }]) => `${names[id]} ${response}`);
-    return [...(said === '' ? [] : [said]), ...replies].join(', ');
+    for (const [index] of completed) printed.add(index);
+    const replies = completed.map(([, { id, response }]) => `${names[id]} ${response}`);
+    return [...(output === '' ? [] : [output]), ...replies].join(', ');
   });
 }
 
 function act(world: World, words: readonly string[], names: string[]): string {
-  const [verb = '', first = '', second = '', third = ''] = words;
+  const [command = '', first = '', second = '', third = ''] = words;
   const { controller } = world;
-  switch (verb) {
+  switch (command) {
     case 'produce': {
       names[produce(world, node(first), level(second))] = third;
       return '';
@@ -103,19 +107,19 @@ function act(world: World, words: readonly string[], names: string[]): string {
       retry(world, node(first), names.indexOf(third), level(second));
       return '';
     case 'run':
-      settle(world, words.slice(1).map(place));
+      settle(world, words.slice(1).map(endpoint));
       return '';
     case 'deliver':
     case 'drop':
-      return pass(world, words);
-    case 'round':
-      openRound(controller, first === '' ? undefined : node(first));
+      return routeMessage(world, words);
+    case 'election':
+      openElection(controller, first === '' ? undefined : node(first));
       return '';
     case 'replace':
       replaceController(controller);
       return '';
     case 'decide':
-      return decided(world);
+      return decideAndDescribe(world);
     case 'fence':
       fence(controller, node(first));
       return '';
@@ -127,9 +131,9 @@ function act(world: World, words: readonly string[], names: string[]): string {
   }
 }
 
-function actOnNode(world: World, [verb = '', first = '', second = '']: readonly string[]): void {
+function actOnNode(world: World, [command = '', first = '', second = '']: readonly string[]): void {
   const at = node(first);
-  switch (verb) {
+  switch (command) {
     case 'copy':
       copy(world, at, node(second));
       return;
@@ -163,26 +167,29 @@ function actOnNode(world: World, [verb = '', first = '', second = '']: readonly 
     case 'transfer':
       return feed(world, at, { kind: 'transfer', successor: node(second), deadlineMs: Infinity });
     default:
-      throw new Error(`no such action: ${verb}`);
+      throw new Error(`no such action: ${command}`);
   }
 }
 
-function pass(world: World, [verb, kind, from = '', to = '']: readonly string[]): string {
+function routeMessage(
+  world: World,
+  [command, kind, from = '', to = '']: readonly string[],
+): string {
   const index = world.messages.findIndex((message) => {
-    const [sender, receiver] = ends(message);
+    const [sender, receiver] = endpointsOf(message);
     const name = 'response' in message ? 'proposal-resolved' : message.effect.kind;
-    return name === kind && sender === place(from) && receiver === place(to);
+    return name === kind && sender === endpoint(from) && receiver === endpoint(to);
   });
   if (index < 0) return 'no such message';
-  if (verb === 'drop') world.messages.splice(index, 1);
+  if (command === 'drop') world.messages.splice(index, 1);
   else deliver(world, index);
   return '';
 }
 
-function decided(world: World): string {
+function decideAndDescribe(world: World): string {
   const verdict = decide(world.controller);
-  refill(world);
-  if (verdict === undefined) return 'no open round';
+  markRefilled(world);
+  if (verdict === undefined) return 'no open election';
   if (verdict.kind === 'elected') return `leader ${verdict.leader} isr ${verdict.isr.join()}`;
   return `${verdict.kind} for ${verdict.waitingFor.join()}`;
 }
@@ -206,7 +213,7 @@ function node(word: string): NodeId {
   return nodeId(Number(word));
 }
 
-function place(word: string): Place {
+function endpoint(word: string): Endpoint {
   return word === 'c' ? 'c' : node(word);
 }
 

@@ -1,4 +1,4 @@
-/** A broken promise. */
+/** Thrown when a test finds a broken invariant. */
 export class Violation extends Error {
   override readonly name = 'Violation';
 }

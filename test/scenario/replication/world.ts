@@ -1,84 +1,23 @@
 /**
- * A cluster of partition cores, one small controller and a network that keeps every message until
- * somebody delivers or drops it. Nothing happens by itself: a transcript, a random walk or an
- * exhaustive search chooses each action. Plain data, so that a search can copy it.
+ * A test world: replication cores on simulated disks, with a controller and a network. Nothing
+ * happens by itself; a transcript, a randomized test or an exhaustive search chooses each action.
  */
 
 import type { Effect } from '../../../broker/replication/core/effects.ts';
-import type { Input } from '../../../broker/replication/core/inputs.ts';
+import type { Input, ProducerVerdict } from '../../../broker/replication/core/inputs.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
-import { step } from '../../../broker/replication/core/state-machine.ts';
+import { createPartition, step } from '../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
-import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
-import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
-import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { type Ghost, onAck, onBecameLeader, onCut, onWatermark } from './checks.ts';
-import { type Controller, createController, register } from './controller-twin.ts';
-import type { Message } from './messages.ts';
-import { recoverCore } from './recover.ts';
+import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { onAck, onBecameLeader, onTruncation, onWatermark } from './checks.ts';
+import { type Controller, createController, currentMetadata, register } from './test-controller.ts';
 import { Violation } from './violation.ts';
+import type { TestBroker, TestRecord, World, WorldOptions } from './world-state.ts';
 
-/** One record of a log: who it is, and the epoch it was appended under. */
-export interface TestRecord {
-  readonly id: number;
-  readonly epoch: number;
-}
-
-/** One broker: its disk outlives it, its core does not. */
-export interface TestBroker {
-  readonly node: NodeId;
-  isUp: boolean;
-  core: PartitionState;
-  records: TestRecord[];
-  /** Durable whatever happens. */
-  storedEnd: number;
-  verifiedEpoch: number;
-  /** Epochs asked to be made durable and not yet so. */
-  persisting: number[];
-  /** The cut that is under way: until it ends, the disk has what is to go. */
-  cut?: { readonly to: number; readonly truncations: number } | undefined;
-  /** How many of the controller's versions this broker has applied. */
-  applied: number;
-  /** How many there were before those that this process is told. */
-  skipped: number;
-  hasLostStorage: boolean;
-}
-
-export interface WorldOptions {
-  readonly replicas: number;
-  readonly minInsyncReplicas: number;
-  readonly semiSyncReplicas: number;
-  /** Most records of one walk. */
-  readonly recordsMax?: number;
-  /** More is lost than any promise survives: the one that is left is never to cut below the watermark. */
-  readonly isOverBudget?: boolean;
-  /** A cut waits for `endCut`. */
-  readonly cutsSlowly?: boolean;
-  readonly rules?: Rules;
-  readonly roundRules?: RoundRules;
-  /** The controller's own decisions, under these rules; undefined: the twin's. */
-  readonly clusterRules?: ClusterRules | undefined;
-  readonly semiSyncOnTimeout?: 'fail' | 'degrade';
-}
-
-export interface World {
-  readonly options: WorldOptions;
-  readonly controller: Controller;
-  readonly brokers: TestBroker[];
-  messages: Message[];
-  readonly ghost: Ghost;
-  /** Every request: its record, its level and, once answered, how. */
-  requests: { readonly id: number; readonly acks: Acks; response: string }[];
-  records: number;
-  nowMs: number;
-  /** What happened, for people; undefined: nobody reads it. */
-  trace: string[] | undefined;
-}
-
-/** All brokers up with empty logs, node 1 leading in epoch 1, everybody in sync. */
+/** Creates a world with empty logs and a full ISR, in which node 1 leads epoch 1. */
 export function createWorld(options: WorldOptions): World {
   const nodes = Array.from({ length: options.replicas }, (_, index) => nodeId(index + 1));
   const controller = createController(nodes, options);
@@ -121,20 +60,20 @@ export function feed(world: World, node: NodeId, input: Input, payload?: TestRec
 /** Makes up to `count` more records durable. */
 export function flush(world: World, node: NodeId, count = Infinity): void {
   const broker = brokerOf(world, node);
-  if (broker.cut !== undefined) return;
+  if (broker.truncation !== undefined) return;
   broker.storedEnd = Math.min(broker.records.length, broker.storedEnd + count);
   const { truncations } = broker.core.log;
   feed(world, node, { kind: 'stored', end: offset(broker.storedEnd), truncations });
 }
 
-/** Finishes the cut that is under way, if there is one. */
-export function endCut(world: World, broker: TestBroker): void {
-  const { cut } = broker;
-  if (cut === undefined) return;
-  broker.cut = undefined;
-  broker.records.length = cut.to;
-  broker.storedEnd = Math.min(broker.storedEnd, cut.to);
-  feed(world, broker.node, { kind: 'truncated', truncations: cut.truncations });
+/** Finishes the truncation in flight, if any. */
+export function finishTruncation(world: World, broker: TestBroker): void {
+  const { truncation } = broker;
+  if (truncation === undefined) return;
+  broker.truncation = undefined;
+  broker.records.length = truncation.to;
+  broker.storedEnd = Math.min(broker.storedEnd, truncation.to);
+  feed(world, broker.node, { kind: 'truncated', truncations: truncation.truncations });
 }
 
 /** Finishes the writes of verified epochs. */
@@ -146,7 +85,9 @@ export function persist(world: World, node: NodeId): void {
   }
 }
 
-/** The leader pushes the next record, if any, and its watermark to a follower with a started stream. */
+/**
+ * The leader pushes the next record, if any, and its watermark to a follower with a started stream.
+ */
 export function copy(world: World, from: NodeId, to: NodeId): boolean {
   const leader = brokerOf(world, from);
   const follower = brokerOf(world, to);
@@ -185,7 +126,7 @@ export function crash(world: World, node: NodeId, kept = 0): void {
   broker.records.length = Math.min(broker.records.length, broker.storedEnd + kept);
   broker.storedEnd = broker.records.length;
   broker.persisting = [];
-  broker.cut = undefined;
+  broker.truncation = undefined;
   for (const other of world.brokers) closeStreams(world, other, node);
 }
 
@@ -199,8 +140,8 @@ export function loseStorage(world: World, node: NodeId): void {
   for (const ack of world.ghost.acks) ack.lostBy.add(node);
 }
 
-/** The broker registers anew and follows the metadata up to its registration, at once or later. */
-export function restart(world: World, node: NodeId, isFollowed = true): void {
+/** Registers a new incarnation and, if `appliesMetadata`, applies the metadata at once. */
+export function restart(world: World, node: NodeId, appliesMetadata = true): void {
   const broker = brokerOf(world, node);
   if (broker.isUp) return;
   register(world.controller, node, broker.hasLostStorage);
@@ -210,10 +151,10 @@ export function restart(world: World, node: NodeId, isFollowed = true): void {
   broker.applied =
     world.controller.production === undefined ? 0 : world.controller.versions.length - 1;
   broker.skipped = broker.applied;
-  if (isFollowed) applyMetadata(world, node);
+  if (appliesMetadata) applyMetadata(world, node);
 }
 
-/** The link between two nodes breaks: both sides notice. */
+/** Closes `broker`'s end of its replication stream with `peer`. */
 export function closeStreams(world: World, broker: TestBroker, peer: NodeId): void {
   const { role } = broker.core;
   if (role.kind === 'leader') {
@@ -228,7 +169,7 @@ export function closeStreams(world: World, broker: TestBroker, peer: NodeId): vo
   }
 }
 
-/** Runs one effect: the disk obeys at once, except for verified epochs and slow cuts. */
+/** Runs one effect. Disk changes are immediate, except verified epochs and slow truncations. */
 function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRecord): void {
   const { node } = broker;
   switch (effect.kind) {
@@ -241,16 +182,17 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
       if (payload !== undefined) broker.records[effect.baseOffset] = payload;
       return;
     case 'truncate':
-      onCut(world, node, effect);
-      broker.cut = effect;
-      return world.options.cutsSlowly === true ? undefined : endCut(world, broker);
+      onTruncation(world, node, effect);
+      broker.truncation = effect;
+      return world.options.truncatesSlowly === true ? undefined : finishTruncation(world, broker);
     case 'persist-verified-epoch':
       broker.persisting.push(effect.epoch);
       return;
     case 'reply': {
       const { result } = effect;
       const request = world.requests[effect.token];
-      if (request === undefined || request.response !== '') throw new Violation('answered twice');
+      if (request === undefined || request.response !== '')
+        throw new Violation('a request was completed twice');
       request.response = result.kind === 'failed' ? `${result.code} ${result.outcome}` : 'acked';
       if (result.kind === 'failed') return;
       if (result.receipt.isDegraded) request.response = 'acked degraded';
@@ -268,7 +210,7 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
     case 'watermark':
       return onWatermark(world, broker);
     case 'halt':
-      return onCut(world, node, effect);
+      return onTruncation(world, node, effect);
     case 'event':
       world.trace?.push(`${node}: ${JSON.stringify(effect.event)}`);
       if (effect.event.event === 'became-leader') onBecameLeader(world, broker);
@@ -279,4 +221,69 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
     case 'reset':
       return;
   }
+}
+
+/** Produces one record and returns its ID. */
+export function produce(world: World, node: NodeId, acks: Acks): number {
+  world.records++;
+  sendRequest(world, node, { id: world.records, acks }, { kind: 'fresh' });
+  return world.records;
+}
+
+/** Retries a record, which is a duplicate if the node's log has it. */
+export function retry(world: World, node: NodeId, id: number, acks: Acks): void {
+  const at = brokerOf(world, node).records.findIndex((record) => record.id === id);
+  const verdict: ProducerVerdict =
+    at < 0
+      ? { kind: 'fresh' }
+      : { kind: 'duplicate', baseOffset: offset(at), endOffset: offset(at + 1) };
+  sendRequest(world, node, { id, acks }, verdict);
+}
+
+function sendRequest(
+  world: World,
+  node: NodeId,
+  { id, acks }: { id: number; acks: Acks },
+  verdict: ProducerVerdict,
+): void {
+  // During a truncation, the real driver rejects the request before it reaches the core.
+  if (brokerOf(world, node).truncation !== undefined) return;
+  world.requests.push({ id, acks, response: '' });
+  const token = world.requests.length - 1;
+  const { nowMs } = world;
+  const deadlineMs = nowMs + 30_000;
+  const common = { token, count: 1, acks, deadlineMs, nowMs, verdict };
+  feed(world, node, { kind: 'produce', ...common, expectedOffset: undefined, isDiskFull: false });
+}
+
+/** Creates a core from the disk. After a restart it forfeits any epoch it is named leader of. */
+function recoverCore(
+  controller: Controller,
+  disk: Pick<TestBroker, 'node' | 'records' | 'verifiedEpoch' | 'hasLostStorage'>,
+  rules: Rules | undefined,
+): PartitionState {
+  const metadata = currentMetadata(controller);
+  const history: EpochStart[] = [];
+  for (const [index, { epoch }] of disk.records.entries()) {
+    if (history.at(-1)?.epoch === epoch) continue;
+    history.push({ epoch: leaderEpoch(epoch), startOffset: offset(index) });
+  }
+  const isRestart = controller.versions.length > 1;
+  return createPartition({
+    self: disk.node,
+    brokerEpoch: brokerEpoch(controller.registered.get(disk.node) ?? 0),
+    logStart: offset(0),
+    logEnd: offset(disk.records.length),
+    history,
+    watermark: offset(0),
+    verifiedEpoch: leaderEpoch(disk.verifiedEpoch),
+    // A broker learns that it is suspect from its committed registration (rule B3.10).
+    isSuspect:
+      controller.production === undefined
+        ? disk.hasLostStorage
+        : controller.suspects.includes(disk.node),
+    forfeitedEpoch: isRestart && metadata.leader === disk.node ? metadata.leaderEpoch : undefined,
+    isLeaseHeld: true,
+    ...(rules === undefined ? {} : { rules }),
+  });
 }

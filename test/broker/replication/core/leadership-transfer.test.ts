@@ -114,7 +114,9 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
     return state;
   }
 
-  /** Disconnects both followers for the lag time and returns the node that is offered leadership. */
+  /**
+   * Disconnects both followers for the lag time and returns the node that is offered leadership.
+   */
   function disconnectFollowers(state: PartitionState): number | undefined {
     for (const follower of [2, 3]) close(state, follower);
     const [shrink] = effectsOfKind(tick(state, 5_001), 'propose');

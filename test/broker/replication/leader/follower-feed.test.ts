@@ -16,7 +16,7 @@ import {
 import { allOf, failWith, hang, nth, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { batch } from '../../storage/batches.ts';
-import { metadata, nodes, produce } from '../core/builders.ts';
+import { metadata, nodes } from '../core/builders.ts';
 import { batchBytes, createFeed, follower, rate, readMs } from '../support/feed-fixture.ts';
 import { startLeaderWithLinks } from '../support/leader-fixture.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Random walks of one leader, one seed each: its followers store, stop, lose their streams and come back,
- * and its process is paused. A model of its own knows since when each follower has been behind, in time
- * in which the leader could serve; who is thrown out, and who is kept, is compared with it (rule B3.6).
+ * A seeded randomized test of lag tracking. Followers store, stall, disconnect and return, and the
+ * leader's process pauses. An independent model of each follower's lag checks which members are
+ * removed from the ISR and which are kept (rule B3.6).
  */
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
@@ -16,20 +16,20 @@ import { Violation } from './violation.ts';
 const maxLagTimeMs = 5_000;
 const tickMs = 200;
 
-/** One follower as the model has it. */
+/** The model of one follower. */
 interface Follower {
   readonly node: number;
   stream: number;
   isOpen: boolean;
   stored: number;
-  /** Time of service at which it was last known to have everything, by an open stream. */
+  /** The serving time at which it last had everything and an open stream. */
   caughtUpMs: number;
-  /** Time of service at which its stream was last open. */
+  /** The serving time at which its stream was last open. */
   openMs: number;
 }
 
-/** Walks from one seed. Throws a `Violation` when a member is removed or kept that should not be. */
-export function walkLag(
+/** Runs one seed. Throws a `Violation` if a member is wrongly removed or kept. */
+export function runRandomLagTest(
   seed: number,
   options: { steps: number; broken?: keyof Rules | undefined },
 ) {
@@ -38,11 +38,11 @@ export function walkLag(
     ...(options.broken === undefined ? {} : { [options.broken]: false }),
   };
   const random = new SeededRandom(seed);
-  const walk = new LagWalk(rules);
-  for (let taken = 0; taken < options.steps; taken++) walk.act(random);
+  const simulation = new LagSimulation(rules);
+  for (let taken = 0; taken < options.steps; taken++) simulation.act(random);
 }
 
-class LagWalk {
+class LagSimulation {
   readonly #core: PartitionState;
   readonly #followers: Follower[] = [2, 3].map((node) => ({
     node,
@@ -77,26 +77,26 @@ class LagWalk {
 
   act(random: SeededRandom): void {
     const follower = this.#followers[random.below(2)];
-    const drawn = random.below(20);
-    if (drawn === 0) this.#tick(60_000, random.below(100));
-    else if (drawn < 10) this.#tick(tickMs, tickMs);
-    else if (drawn < 12) this.#append();
+    const roll = random.below(20);
+    if (roll === 0) this.#tick(60_000, random.below(100));
+    else if (roll < 10) this.#tick(tickMs, tickMs);
+    else if (roll < 12) this.#append();
     else if (follower === undefined) return;
-    else if (drawn < 17) this.#store(follower);
-    else if (drawn < 19) this.#open(follower);
+    else if (roll < 17) this.#store(follower);
+    else if (roll < 19) this.#open(follower);
     else this.#close(follower);
   }
 
-  /** The process ran for part of the time only. */
+  /** Advances time by `passedMs`, of which the process ran for `ableToServeMs`. */
   #tick(passedMs: number, ableToServeMs: number): void {
     this.#nowMs += passedMs;
     this.#servedMs += ableToServeMs;
-    for (const one of this.#followers) {
-      if (one.isOpen) one.openMs = this.#servedMs;
-      if (one.isOpen && one.stored === this.#core.log.end) one.caughtUpMs = this.#servedMs;
+    for (const member of this.#followers) {
+      if (member.isOpen) member.openMs = this.#servedMs;
+      if (member.isOpen && member.stored === this.#core.log.end) member.caughtUpMs = this.#servedMs;
     }
     this.#feed({ kind: 'tick', nowMs: this.#nowMs, ableToServeMs });
-    for (const one of this.#followers) this.#checkKept(one);
+    for (const member of this.#followers) this.#checkKept(member);
   }
 
   #append(): void {
@@ -160,23 +160,24 @@ class LagWalk {
       if (effect.kind === 'persist-verified-epoch') {
         this.#feed({ kind: 'verified-epoch-persisted', epoch: effect.epoch });
       }
-      if (effect.kind === 'propose') this.#commit(effect.proposal.isr.map((one) => one.nodeId));
+      if (effect.kind === 'propose')
+        this.#commit(effect.proposal.isr.map((member) => member.nodeId));
     }
   }
 
-  /** The controller agrees to everything; who is removed must have been behind for long enough. */
+  /** Commits every proposal, after checking that removed members really lagged. */
   #commit(isr: readonly number[]): void {
-    for (const one of this.#followers) {
-      const behindMs = this.#servedMs - one.caughtUpMs;
-      const isRemoved = this.#isr.includes(one.node) && !isr.includes(one.node);
+    for (const member of this.#followers) {
+      const behindMs = this.#servedMs - member.caughtUpMs;
+      const isRemoved = this.#isr.includes(member.node) && !isr.includes(member.node);
       if (!isRemoved || behindMs > maxLagTimeMs) continue;
-      throw new Violation(`B3.6 ${one.node} is removed after ${behindMs} ms of service behind`);
+      throw new Violation(`B3.6 ${member.node} is removed after ${behindMs} ms of service behind`);
     }
     this.#isr = [...isr];
     this.#publish();
   }
 
-  /** A member without a stream goes, some ticks after its time. */
+  /** A member without a stream must be removed within a few ticks of the lag limit. */
   #checkKept({ node, isOpen, openMs }: Follower): void {
     const behindMs = this.#servedMs - openMs;
     if (isOpen || !this.#isr.includes(node) || behindMs <= maxLagTimeMs + 5 * tickMs) return;

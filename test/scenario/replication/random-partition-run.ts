@@ -1,33 +1,95 @@
-/** What can happen in a walk. Each action takes part of the world and chance, and may find nothing to do. */
+/**
+ * A seeded randomized test of one partition, using the production replication core and election. It
+ * mixes appends, flushes, delayed and lost messages, ISR changes, fencing, elections, crashes that
+ * keep any part of the unflushed log, and as much storage loss as the guarantees allow.
+ */
+
+import type { Rules } from '../../../broker/replication/core/rules.ts';
+import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
+import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { decide, fence, openRound } from './controller-twin.ts';
-import { deliver, type Message, refill } from './messages.ts';
-import { produce, retry } from './producing.ts';
+import { breakRule } from './break-rule.ts';
+import { checkWorld } from './checks.ts';
+import { deliver, markRefilled } from './network.ts';
+import { decide, fence, openElection } from './test-controller.ts';
 import {
   applyMetadata,
   brokerOf,
   closeStreams,
   copy,
   crash,
-  endCut,
+  createWorld,
   feed,
+  finishTruncation,
   flush,
   loseStorage,
   persist,
+  produce,
   restart,
-  type TestBroker,
-  type World,
+  retry,
 } from './world.ts';
+import type { Message, TestBroker, World } from './world-state.ts';
 
-export type Random = () => number;
+export interface RandomRunOptions {
+  readonly replicas: number;
+  readonly semiSyncReplicas: number;
+  readonly minInsyncReplicas: number;
+  readonly steps: number;
+  /** Disks are often replaced by empty ones, with an immediate restart. */
+  readonly replacesDisks?: boolean;
+  /** Defaults to 7. */
+  readonly maxRecords?: number;
+  /** Adds all acks levels, lease changes and repeated metadata. */
+  readonly hasSessions?: boolean;
+  /** Disks silently lose stored records. */
+  readonly isOverBudget?: boolean;
+  /** Truncations stay in flight across other actions, including elections. */
+  readonly truncatesSlowly?: boolean;
+  /** Leaders are disconnected from all followers, and may yield leadership. */
+  readonly isolatesLeaders?: boolean;
+  /** Uses the production controller instead of the model. */
+  readonly isProduction?: boolean;
+  /** The rule to disable, if any. */
+  readonly broken?: keyof Rules | keyof RoundRules | keyof ClusterRules | undefined;
+}
 
-export const actions = {
+/** Runs one seed and returns the final world. Throws a `Violation` if an invariant is broken. */
+export function runRandomPartitionTest(
+  seed: number,
+  options: RandomRunOptions,
+  trace?: string[],
+): World {
+  const { broken } = options;
+  const rules = broken === undefined ? undefined : breakRule(broken);
+  const clusterRules =
+    options.isProduction === true ? (rules?.clusterRules ?? everyClusterRule) : undefined;
+  const world = createWorld({ ...options, ...rules, clusterRules });
+  world.trace = trace;
+  const random = randomFrom(seed);
+  const bag = bagOf(options);
+  for (let step = 0; step < options.steps; step++) {
+    const name = bag[Math.floor(random() * bag.length)];
+    if (name === undefined) break;
+    trace?.push(`- ${name}`);
+    actions[name](world, random);
+    checkWorld(world);
+  }
+  return world;
+}
+
+type Random = () => number;
+
+/**
+ * Each action picks its target at random and may find nothing to do. Recorded seeds depend on their
+ * order.
+ */
+const actions = {
   append(world: World, random: Random) {
     const leader = pick(leaders(world), random);
-    if (leader === undefined || world.records >= (world.options.recordsMax ?? 7)) return;
+    if (leader === undefined || world.records >= (world.options.maxRecords ?? 7)) return;
     produce(world, leader.node, random() < 0.5 ? 'all' : 'semi-sync');
   },
-  again(world: World, random: Random) {
+  retry(world: World, random: Random) {
     const leader = pick(leaders(world), random);
     const record = leader === undefined ? undefined : pick(leader.records, random);
     if (leader === undefined || record === undefined || world.requests.length > 30) return;
@@ -44,9 +106,9 @@ export const actions = {
     const broker = pick(world.brokers, random);
     if (broker?.isUp === true) persist(world, broker.node);
   },
-  endCut(world: World, random: Random) {
+  finishTruncation(world: World, random: Random) {
     const broker = pick(world.brokers, random);
-    if (broker !== undefined) endCut(world, broker);
+    if (broker !== undefined) finishTruncation(world, broker);
   },
   open(world: World, random: Random) {
     const broker = pick(world.brokers, random);
@@ -57,10 +119,10 @@ export const actions = {
     }
     feed(world, broker.node, { kind: 'leader-reachable', node: role.leader });
     if (random() < 0.3) return;
-    let index = world.messages.findIndex(isOfOpening);
+    let index = world.messages.findIndex(isOpenExchange);
     while (index >= 0) {
       deliver(world, index);
-      index = world.messages.findIndex(isOfOpening);
+      index = world.messages.findIndex(isOpenExchange);
     }
   },
   copy(world: World, random: Random) {
@@ -75,9 +137,9 @@ export const actions = {
     if (random() < 0.1) world.messages.splice(index, 1);
     else deliver(world, index);
   },
-  /** On a stream what is oldest arrives first; proposals and answers to rounds take their time. */
+  /** Delivers the oldest replication message, leaving controller messages in flight. */
   deliverOldest(world: World) {
-    const index = world.messages.findIndex(isOfStream);
+    const index = world.messages.findIndex(isStreamMessage);
     if (index >= 0) deliver(world, index);
   },
   metadata(world: World, random: Random) {
@@ -88,16 +150,16 @@ export const actions = {
     const { controller } = world;
     const before = controller.leader;
     decide(controller);
-    if (before === undefined && controller.leader !== undefined) refill(world);
+    if (before === undefined && controller.leader !== undefined) markRefilled(world);
   },
-  askAgain(world: World, random: Random) {
+  repeatReport(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     const metadata = broker?.core.metadata;
     if (broker === undefined || metadata === undefined) return;
     feed(world, broker.node, { kind: 'repeat-election-report', leaderEpoch: metadata.leaderEpoch });
   },
-  round(world: World, random: Random) {
-    if (world.controller.leaderEpoch <= 7 && random() < 0.7) openRound(world.controller);
+  election(world: World, random: Random) {
+    if (world.controller.leaderEpoch <= 7 && random() < 0.7) openElection(world.controller);
   },
   fence(world: World, random: Random) {
     const node = pick(world.controller.isr, random);
@@ -112,8 +174,8 @@ export const actions = {
     const ableToServeMs = isLong ? 70_000 : 200;
     feed(world, leader.node, { kind: 'tick', nowMs: world.nowMs, ableToServeMs });
   },
-  /** A leader loses the streams of all its followers, for longer than they may lag. */
-  cutOff(world: World, random: Random) {
+  /** Disconnects a leader from all of its followers for longer than the lag limit. */
+  isolateLeader(world: World, random: Random) {
     const leader = pick(leaders(world), random);
     if (leader === undefined) return;
     for (const { node } of world.brokers) closeStreams(world, leader, node);
@@ -134,7 +196,7 @@ export const actions = {
     if (broker?.isUp !== true || random() < 0.5) return;
     crash(world, broker.node, Math.floor(random() * 3));
     const { controller } = world;
-    controller.answers = controller.answers.filter(({ nodeId }) => nodeId !== broker.node);
+    controller.reports = controller.reports.filter(({ nodeId }) => nodeId !== broker.node);
   },
   lose(world: World, random: Random) {
     const broker = pick(world.brokers, random);
@@ -160,7 +222,7 @@ export const actions = {
     const broker = pick(world.brokers, random);
     if (broker === undefined || broker.isUp) return;
     const wasLeader = world.controller.leader === broker.node;
-    if (wasLeader && random() < 0.5) openRound(world.controller);
+    if (wasLeader && random() < 0.5) openElection(world.controller);
     const { production } = world.controller;
     restart(world, broker.node, production === undefined || random() < 0.7);
     if (production !== undefined && random() < 0.5) heartbeat(world, broker);
@@ -169,31 +231,31 @@ export const actions = {
     const broker = pick(world.brokers, random);
     if (broker?.isUp === true) heartbeat(world, broker);
   },
-  /** A record at a level that rests on the leader alone. */
-  weak(world: World, random: Random) {
+  /** Produces with an acks level that involves no follower. */
+  appendLeaderOnly(world: World, random: Random) {
     const leader = pick(leaders(world), random);
-    if (leader === undefined || world.records >= (world.options.recordsMax ?? 7)) return;
+    if (leader === undefined || world.records >= (world.options.maxRecords ?? 7)) return;
     produce(world, leader.node, random() < 0.7 ? 'leader' : 'none');
   },
   lease(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     if (broker !== undefined) feed(world, broker.node, { kind: 'lease', isHeld: random() < 0.6 });
   },
-  /** Metadata that was told before is told again. */
+  /** Redelivers metadata that the broker has already seen. */
   oldMetadata(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     if (broker?.isUp !== true) return;
     const metadata = pick(world.controller.versions.slice(broker.skipped, broker.applied), random);
     if (metadata !== undefined) feed(world, broker.node, { kind: 'metadata', metadata });
   },
-  /** Somebody puts an older copy of the disk in its place, and nothing shows it. */
+  /** Silently restores an older copy of the disk. */
   loseUnnoticed(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     if (broker === undefined || broker.isUp) return;
     broker.records.length = Math.floor(random() * (broker.records.length + 1));
     broker.storedEnd = broker.records.length;
   },
-  /** The session of a broker that lives ends, and it is heard of again. */
+  /** Expires the session of a live broker, which usually heartbeats again at once. */
   flap(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     if (broker?.isUp !== true || world.controller.leader === broker.node) return;
@@ -207,15 +269,15 @@ function heartbeat(world: World, { node, core, applied }: TestBroker): void {
   if (production === undefined) return;
   const known = production.revisions[applied - 1] ?? revision(0);
   production.heartbeat(node, core.brokerEpoch, known);
-  production.tell(world.controller);
+  production.publish(world.controller);
 }
 
-function isOfOpening(message: Message): boolean {
+function isOpenExchange(message: Message): boolean {
   return 'effect' in message && ['open-stream', 'open-response'].includes(message.effect.kind);
 }
 
-function isOfStream(message: Message): boolean {
-  return isOfOpening(message) || ('effect' in message && message.effect.kind === 'report');
+function isStreamMessage(message: Message): boolean {
+  return isOpenExchange(message) || ('effect' in message && message.effect.kind === 'report');
 }
 
 function leaders(world: World): TestBroker[] {
@@ -224,4 +286,79 @@ function leaders(world: World): TestBroker[] {
 
 function pick<Item>(items: readonly Item[], random: Random): Item | undefined {
   return items[Math.floor(random() * items.length)];
+}
+
+const weights: Record<keyof typeof actions, number> = {
+  append: 4,
+  retry: 4,
+  flush: 10,
+  persist: 3,
+  finishTruncation: 0,
+  open: 4,
+  copy: 10,
+  deliver: 6,
+  deliverOldest: 14,
+  metadata: 6,
+  decide: 3,
+  repeatReport: 1,
+  election: 1,
+  fence: 1,
+  tick: 1,
+  isolateLeader: 0,
+  unknownOutcome: 1,
+  crash: 1,
+  lose: 1,
+  replaceDisk: 0,
+  restart: 2,
+  heartbeat: 0,
+  flap: 0,
+  appendLeaderOnly: 0,
+  lease: 0,
+  oldMetadata: 0,
+  loseUnnoticed: 0,
+};
+
+function isAction(name: string): name is keyof typeof actions {
+  return name in actions;
+}
+
+const plainBag = Object.keys(actions)
+  .filter(isAction)
+  .flatMap((name) => Array.from({ length: weights[name] }, () => name));
+const diskBag = [...plainBag, 'replaceDisk', 'replaceDisk', 'fence', 'fence'] as const;
+/** Extra weight on normal operation, since the production controller needs more steps. */
+const productionBag = Object.entries({
+  heartbeat: 8,
+  flap: 1,
+  deliverOldest: 14,
+  deliver: 12,
+  open: 6,
+  copy: 8,
+  flush: 6,
+  persist: 4,
+  metadata: 12,
+  decide: 6,
+  append: 4,
+}).flatMap(([name, weight]) => (isAction(name) ? Array.from({ length: weight }, () => name) : []));
+
+function bagOf(options: RandomRunOptions): readonly (keyof typeof actions)[] {
+  const bag: (keyof typeof actions)[] = [...(options.replacesDisks === true ? diskBag : plainBag)];
+  if (options.isProduction === true) bag.push(...productionBag);
+  if (options.hasSessions === true)
+    bag.push('appendLeaderOnly', 'appendLeaderOnly', 'appendLeaderOnly', 'lease', 'oldMetadata');
+  if (options.isOverBudget === true) bag.push('loseUnnoticed', 'crash', 'restart', 'restart');
+  if (options.truncatesSlowly === true) bag.push('finishTruncation', 'election');
+  if (options.isolatesLeaders === true) bag.push('isolateLeader', 'isolateLeader');
+  return bag;
+}
+
+/** mulberry32: small, fast, and the same everywhere. */
+function randomFrom(seed: number): Random {
+  let state = seed >>> 0;
+  return () => {
+    state = (state + 0x6d2b79f5) | 0;
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 4294967296;
+  };
 }

@@ -1,44 +1,43 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { everyRule } from '../../../broker/replication/core/rules.ts';
 import { breakRule } from './break-rule.ts';
 import { parseTranscript, replay } from './transcript.ts';
 
 /**
- * Goal: each trap of replication and election is told as a story and comes out as promised; and with
- * a rule broken that the story names, it does not. `REWRITE=1` writes what happened into the files,
- * to be reviewed as prose.
+ * Replays every transcript in this folder. Each must give its recorded results, and must not when a
+ * rule that it guards is disabled. `REWRITE=1` writes the actual results into the files for review.
  */
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 
-describe.each(files)('%s', (name) => {
+describe.each(files)('replication transcript %s', (name) => {
   const path = join(folder, name);
   const text = readFileSync(path, 'utf8');
   const transcript = parseTranscript(text);
   const expected = transcript.lines.map(({ expected }) => expected);
 
-  test('comes out as told', () => {
-    const happened = replay(transcript, transcript.options);
-    if (process.env['REWRITE'] !== undefined) writeFileSync(path, rewrite(text, happened));
-    else expect(pair(transcript.lines, happened)).toEqual(pair(transcript.lines, expected));
+  it('produces the recorded results', () => {
+    const actual = replay(transcript, transcript.options);
+    if (process.env['REWRITE'] !== undefined) writeFileSync(path, rewrite(text, actual));
+    else expect(pair(transcript.lines, actual)).toEqual(pair(transcript.lines, expected));
   });
 
   for (const rule of transcript.guards) {
-    test(`does not come out as told without the rule ${rule}`, () => {
-      let happened: string[] | undefined;
+    it(`produces other results without the rule ${rule}`, () => {
+      let actual: string[] | undefined;
       try {
-        happened = replay(transcript, { ...transcript.options, ...breakRule(rule) });
+        actual = replay(transcript, { ...transcript.options, ...breakRule(rule) });
       } catch (error) {
         expect(error).toMatchObject({ name: 'Violation' });
       }
-      expect(happened).not.toEqual(expected);
+      expect(actual).not.toEqual(expected);
     });
   }
 });
 
-test('in production every rule holds and none can be switched', () => {
+it('all replication rules are enabled and frozen in production', () => {
   expect(Object.isFrozen(everyRule)).toBe(true);
   expect(Object.values(everyRule).every((holds) => holds)).toBe(true);
 });
@@ -47,8 +46,8 @@ function pair(lines: readonly { action: string }[], results: readonly string[]):
   return lines.map(({ action }, index) => `${action} -> ${results[index]}`);
 }
 
-/** Puts what happened behind the arrows; comments and blank lines stay. */
-function rewrite(text: string, happened: readonly string[]): string {
+/** Writes the actual results after the arrows, keeping comments and blank lines. */
+function rewrite(text: string, actual: readonly string[]): string {
   let index = -2;
   const lines = text.split('\n').map((line) => {
     const bare = line.replace(/#.*/, '').trim();
@@ -56,7 +55,7 @@ function rewrite(text: string, happened: readonly string[]): string {
     index++;
     if (index < 0) return line;
     const action = bare.split('->')[0]?.trim() ?? '';
-    const result = happened[index] ?? '';
+    const result = actual[index] ?? '';
     return result === '' ? action : `${action.padEnd(34)} -> ${result}`;
   });
   return lines.join('\n');
