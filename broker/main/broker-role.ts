@@ -39,12 +39,12 @@ export interface BrokerRoleOptions {
   readonly endpoint: LinkEndpoint;
   readonly controllers: readonly PeerAddress[];
   readonly authorizer: Authorizer;
-  /** As the log of the controller in this process names them; undefined where there is none. */
+  /** The voter set stored by this node's own controller. Undefined on a broker-only node. */
   readonly voters: readonly PeerAddress[] | undefined;
   readonly rack: string;
   readonly sessionMs: number;
   readonly heartbeatMs: number;
-  readonly moveBytesPerSecond: number;
+  readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
   onFailure(error: unknown): void;
 }
@@ -54,10 +54,9 @@ export class BrokerRole {
   readonly #cluster: ClusterMember;
   readonly #controllerChannel: ControllerChannel;
   readonly #runtime: ReplicaRuntime;
-  readonly source: MetadataCache;
-  /** What clients have sent and read. */
+  readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
-  table: ReplicaManager | undefined;
+  #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
 
   constructor(options: BrokerRoleOptions) {
@@ -67,16 +66,16 @@ export class BrokerRole {
     this.#cluster = new ClusterMember(
       { ...options, clock, logger, bootId },
       {
-        onImage: (image, change) => this.source.remember(image, change),
+        onImage: (image, change) => this.metadata.remember(image, change),
         openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
-        updateReplicas: (image) => this.table?.apply(image),
-        onLease: (isHeld) => this.table?.leaseChanged(isHeld),
+        updateReplicas: (image) => this.#replicaManager?.apply(image),
+        onLease: (isHeld) => this.#replicaManager?.leaseChanged(isHeld),
         onActiveController: () => this.#controllerChannel.activeChanged(),
-        onChange: () => this.source.notify(),
+        onChange: () => this.metadata.notify(),
       },
     );
     const { links, membership } = this.#cluster;
-    this.source = new MetadataCache(() => this.image, membership);
+    this.metadata = new MetadataCache(() => this.image, membership);
     this.#controllerChannel = new ControllerChannel({
       nodeId,
       links,
@@ -88,9 +87,9 @@ export class BrokerRole {
       endpoint,
       clock,
       logger,
-      lookup: (topicId, partition) => this.table?.find(topicId, partition),
-      addressOf: (node) => this.source.peerAddressOf(node),
-      reassignments: reassignmentPolicy(options.moveBytesPerSecond, () => this.image),
+      lookup: (topicId, partition) => this.#replicaManager?.find(topicId, partition),
+      addressOf: (node) => this.metadata.peerAddressOf(node),
+      reassignments: reassignmentPolicy(options.reassignmentBytesPerSecond, () => this.image),
     });
     this.#runtime = new ReplicaRuntime({
       clock,
@@ -107,19 +106,23 @@ export class BrokerRole {
     return this.#cluster.image;
   }
 
-  /** The replicas hosted here. */
-  replicas(): Iterable<PartitionDriver> {
-    return this.table?.replicas() ?? [];
+  /** Undefined until the broker has registered and caught up with the metadata. */
+  get replicaManager(): ReplicaManager | undefined {
+    return this.#replicaManager;
   }
 
-  /** Registers every public service. */
+  replicas(): Iterable<PartitionDriver> {
+    return this.#replicaManager?.replicas() ?? [];
+  }
+
+  /** Builds the broker API and registers its gRPC services. */
   serve(server: RpcServer): void {
     const { nodeId, machine, directory, authorizer, time, offsetsRetentionMs } = this.#options;
     const { clock, logger, random } = machine;
     invariant(directory.identity !== undefined, 'a serving broker belongs to a cluster');
-    const metadata = this.source;
+    const { metadata } = this;
     const image = () => metadata.image;
-    const replicas = () => this.table;
+    const replicas = () => this.#replicaManager;
     const controller = new ControllerClient({
       nodeId,
       clock,
@@ -154,35 +157,35 @@ export class BrokerRole {
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
   }
 
-  /** Begins to register and to follow; the server listens by now. */
+  /** Starts registration and metadata updates. Call it once the listeners are bound. */
   start(addresses: AdvertisedAddresses): void {
     this.#cluster.start(addresses);
   }
 
-  /** Why this broker is not ready; empty when it serves. */
+  /** Why the broker is not ready. Empty if it is. */
   readiness(): string[] {
     return this.#cluster.readiness();
   }
 
-  /** Without a lease it learns of no change: what it knows of the cluster stands still. */
+  /** Whether the broker holds its lease. Without it, the metadata may be stale. */
   get isInTouch(): boolean {
     return this.#cluster.membership.isLeaseHeld;
   }
 
-  /** Moves leaderships away first, then stops. Resolves to the epoch that it has stored, or is storing. */
+  /** Performs a controlled shutdown. Returns the broker epoch for the clean shutdown marker. */
   async stop(graceMs: number): Promise<BrokerEpoch | undefined> {
     await this.#cluster.membership.stop(graceMs);
     this.close();
-    await this.table?.settled();
+    await this.#replicaManager?.settled();
     return this.#cluster.membership.grantedEpoch;
   }
 
-  /** Ends at once, without a word to anybody. */
+  /** Stops immediately, without notifying the controller. */
   close(): void {
     this.#groups?.close();
-    this.table?.stop();
+    this.#replicaManager?.stop();
     this.#runtime.close();
-    this.source.close();
+    this.metadata.close();
     this.#cluster.close();
   }
 
@@ -192,7 +195,7 @@ export class BrokerRole {
 
   #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
     const { nodeId, logs, machine } = this.#options;
-    this.table = new ReplicaManager({
+    this.#replicaManager = new ReplicaManager({
       nodeId,
       brokerEpoch,
       logs,
@@ -202,8 +205,8 @@ export class BrokerRole {
       refreshBatchSize: machine.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
     });
-    const opened = this.table.start(image);
-    this.source.publish();
+    const opened = this.#replicaManager.start(image);
+    this.metadata.publish();
     return opened;
   }
 }

@@ -239,7 +239,7 @@ class NodeLifecycle {
       rack: config.rack,
       sessionMs: config.sessionMs,
       heartbeatMs: config.heartbeatMs,
-      moveBytesPerSecond: config.reassignmentBytesPerSecond,
+      reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
       onFailure: this.#fail,
     });

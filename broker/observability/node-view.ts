@@ -25,8 +25,8 @@ interface ObservedBroker {
   readonly isInTouch: boolean;
   readonly traffic: TrafficStats;
   /** Undefined until the broker has registered and caught up with the metadata. */
-  readonly table: ReplicaManager | undefined;
-  readonly source: {
+  readonly replicaManager: ReplicaManager | undefined;
+  readonly metadata: {
     readonly activeController: NodeId | undefined;
     readonly term: number;
     readonly isStale: boolean;
@@ -88,27 +88,27 @@ export function createNodeView(node: ObservedNode): NodeView {
     clock,
     traffic: broker?.traffic ?? new TrafficStats(),
     cluster() {
-      const active = broker?.source.activeController ?? controller?.quorum.status.leader;
+      const active = broker?.metadata.activeController ?? controller?.quorum.status.leader;
       return {
         image: broker?.image ?? controller?.image ?? emptyImage,
-        isStale: broker?.source.isStale ?? active === undefined,
+        isStale: broker?.metadata.isStale ?? active === undefined,
         controller: active,
-        term: broker?.source.term ?? controller?.quorum.status.term ?? 0,
+        term: broker?.metadata.term ?? controller?.quorum.status.term ?? 0,
       };
     },
     image() {
-      if (broker !== undefined) return broker.table && broker.image;
+      if (broker !== undefined) return broker.replicaManager && broker.image;
       return isReady() ? controller?.image : undefined;
     },
     watchImages(listener) {
       const notify = (): void => {
-        if (broker?.table !== undefined) listener(broker.image);
+        if (broker?.replicaManager !== undefined) listener(broker.image);
       };
-      broker?.source.watch(notify);
+      broker?.metadata.watch(notify);
       notify();
     },
-    replicas: () => broker?.table?.replicas() ?? [],
-    maintenance: () => broker?.table?.maintenance,
+    replicas: () => broker?.replicaManager?.replicas() ?? [],
+    maintenance: () => broker?.replicaManager?.maintenance,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,
     unresponsiveVoters: (forMs) => controller?.unresponsiveVoters(forMs) ?? 0,

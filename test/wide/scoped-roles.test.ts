@@ -61,7 +61,7 @@ it('a send at none to a foreign topic, which has no outcome to tell it, is warne
   expect(await warned).toMatchObject([
     {
       code: 'HIGHWATER_WRITE_DENIED',
-      message: expect.stringContaining('on topic wages') as unknown,
+      message: expect.stringContaining('to topic "wages"') as unknown,
     },
   ]);
 });

@@ -93,7 +93,7 @@ export class SimNode {
     return {
       id,
       now: () => clock?.now() ?? 0,
-      leaseUntil: () => running?.broker?.source.leaseUntilMs ?? 0,
+      leaseUntil: () => running?.broker?.metadata.leaseUntilMs ?? 0,
     };
   }
 
