@@ -31,8 +31,8 @@ const searches = [
   'test/scenario/raft/randomized.test.ts',
   'test/scenario/replication/randomized.test.ts',
   'test/sim/cluster/*.test.ts',
-  'test/sim/replay.test.ts',
-  'test/sim/seeds-low.test.ts',
+  'test/sim/quorum/simulate.test.ts',
+  'test/sim/scenarios/*.test.ts',
 ];
 
 /** Everything that takes seconds. The rest is in vitest.wide.config.ts. */

@@ -17,10 +17,13 @@ import {
 } from '../scenario/replication/random-partition-run.ts';
 import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
 import { brokenNodeRules } from '../sim/cluster/broken-rules.ts';
-import { moveAwayAndBack, records } from '../sim/cluster/moved-back.ts';
-import { readAfterSemiSyncWrite } from '../sim/cluster/replicated-topic.ts';
-import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
-import { simulate } from '../sim/simulate.ts';
+import { simulateCluster } from '../sim/cluster/simulate.ts';
+import { simulateQuorum } from '../sim/quorum/simulate.ts';
+import {
+  moveAwayAndBack,
+  movedRecordCount,
+  readAfterSemiSyncWrite,
+} from '../sim/scenarios/replicated-topic.ts';
 import { brokenOf, rulesFor } from './core-rules.ts';
 import { logHarnesses } from './log-harnesses.ts';
 import { type Mutant, nameOf } from './mutants.ts';
@@ -106,7 +109,7 @@ export const harnesses: readonly Harness[] = [
     name: 'quorum simulator',
     cores: ['quorum'],
     seedsMax: 5_000,
-    run: async (mutant, seed) => (await simulate(seed, rulesFor('quorum', mutant))).violation,
+    run: async (mutant, seed) => (await simulateQuorum(seed, rulesFor('quorum', mutant))).violation,
   },
   {
     name: 'tail loss search',
@@ -150,8 +153,8 @@ export const harnesses: readonly Harness[] = [
     seedsMax: 1,
     run: async (mutant) => {
       const { ends } = await moveAwayAndBack(nodeRulesOf(mutant));
-      if (ends.every((end) => end === records)) return undefined;
-      return `B3.16 ${records} records were acknowledged, and the logs end at ${ends.join(', ')}`;
+      if (ends.every((end) => end === movedRecordCount)) return undefined;
+      return `B3.16 ${movedRecordCount} records were acknowledged, and the logs end at ${ends.join(', ')}`;
     },
   },
   {

@@ -1,29 +1,25 @@
 /**
- * A simulated world: virtual time, one network, machines with disks, and checkers that look at
- * everything after every event. It knows no quorum and no broker: programs run on its machines.
- *
- * All chance comes from one seed, split by subsystem, so that one more draw in one place does not
- * reshuffle the others.
+ * The base of every simulation: virtual time, a network, a trace, and checkers that run after every
+ * event. All randomness comes from one seed and is forked by label, so an extra draw in one
+ * subsystem does not affect the others. Changing a label changes what every seed does.
  */
 import { MemoryNetwork } from '../support/link/memory-network.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { VirtualTime } from '../support/runtime/virtual-time.ts';
-import type { Machine } from './machine.ts';
-import { Trace } from './trace.ts';
 
-/** Looks at the world after every event, and throws a Violation if what must hold does not. */
+/** Runs after every event and throws a `Violation` if its invariant is broken. */
 export interface Checker {
   readonly name: string;
   check(): void;
 }
 
-/** What a run of one seed came to, whatever was simulated. */
+/** The outcome of one seed. */
 export interface RunResult {
   readonly seed: number;
   readonly swarm: object;
-  /** What does not hold, or undefined if everything did. */
+  /** The failure message, or undefined if the run passed. */
   readonly violation: string | undefined;
-  readonly stamp: string;
+  readonly traceHash: string;
   readonly events: number;
   readonly virtualMs: number;
   readonly acknowledged: number;
@@ -31,13 +27,13 @@ export interface RunResult {
   readonly tail: readonly string[];
 }
 
-/** An invariant that does not hold, by its name. */
+/** A broken invariant. */
 export class Violation extends Error {
   override readonly name = 'Violation';
   readonly invariant: string;
 
-  constructor(invariant: string, what: string) {
-    super(`${invariant}: ${what}`);
+  constructor(invariant: string, detail: string) {
+    super(`${invariant}: ${detail}`);
     this.invariant = invariant;
   }
 }
@@ -48,8 +44,7 @@ export class World {
   readonly random: SeededRandom;
   readonly network: MemoryNetwork;
   readonly trace = new Trace();
-  readonly machines: Machine[] = [];
-  /** How often each interesting situation came up: a set of seeds that never gets there shows nothing. */
+  /** Coverage counters: how often each log event or named situation occurred. */
   readonly reached = new Map<string, number>();
   readonly #checkers: Checker[] = [];
   #failure: Violation | undefined;
@@ -68,17 +63,17 @@ export class World {
     this.#checkers.push(...checkers);
   }
 
-  /** Notes that a situation came up. */
+  /** Increments a coverage counter. */
   reach(situation: string): void {
     this.reached.set(situation, (this.reached.get(situation) ?? 0) + 1);
   }
 
-  /** Ends the run after this event: for what is found inside a process, which might survive a throw. */
-  fail(invariant: string, what: string): void {
-    this.#failure ??= new Violation(invariant, what);
+  /** Fails the run after this event. Use it where product code might catch a thrown `Violation`. */
+  fail(invariant: string, detail: string): void {
+    this.#failure ??= new Violation(invariant, detail);
   }
 
-  /** One line of the trace, with the time. */
+  /** Appends a timestamped line to the trace. */
   note(line: string): void {
     this.trace.add(`${this.time.now().toFixed(3)} ${line}`);
   }
@@ -91,7 +86,43 @@ export class World {
   }
 }
 
-/** With its stack, where there is one. */
-export function describe(caught: unknown): string {
+/** Returns a random element, consuming exactly one draw. */
+export function choose<Value>(random: SeededRandom, values: readonly Value[]): Value {
+  const value = values[random.below(values.length)];
+  if (value === undefined) throw new Error('cannot choose from an empty list');
+  return value;
+}
+
+/** Formats a thrown value, with its stack if it has one. */
+export function formatError(caught: unknown): string {
   return caught instanceof Error ? (caught.stack ?? caught.message) : String(caught);
+}
+
+const linesKept = 4_000;
+
+/** Hashes every line of a run, to detect nondeterminism, and keeps the last lines for debugging. */
+class Trace {
+  readonly #lines: string[] = [];
+  #hash = 0x811c9dc5;
+  #count = 0;
+
+  add(line: string): void {
+    let hash = this.#hash;
+    for (let at = 0; at < line.length; at++) {
+      hash = Math.imul(hash ^ line.charCodeAt(at), 0x01000193);
+    }
+    this.#hash = Math.imul(hash ^ 10, 0x01000193);
+    this.#count++;
+    this.#lines.push(line);
+    if (this.#lines.length > 2 * linesKept) this.#lines.splice(0, linesKept);
+  }
+
+  /** Hash and number of lines. */
+  get digest(): string {
+    return `${(this.#hash >>> 0).toString(16).padStart(8, '0')}-${this.#count}`;
+  }
+
+  get tail(): readonly string[] {
+    return this.#lines.slice(-linesKept);
+  }
 }

@@ -1,14 +1,14 @@
 /** A lost quorum has forgotten that a partition was added, and an operator adds it again: same topic, same number. */
 import { expect, it } from 'vitest';
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
-import { goOnWith } from '../sim/cluster/lost-quorum.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
+import { recoverQuorumFrom } from '../sim/cluster/variants/lost-quorum.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 /** Partition 1 has two records, on nodes 4, 5 and 6. Controller 1 has not heard of it, and is all that `recover` leaves. */
 async function added() {
   const roles = ['controller', 'controller', 'controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const { world, cluster, client } = await startCluster(roles, 3_000);
   const { time } = world;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 200_000);
   const producer = client.producer();
@@ -30,7 +30,7 @@ async function added() {
   await write(['old 0', 'old 1']);
   const addAgain = async (thenStarted: readonly SimNode[] = []) => {
     for (const node of others) node.loseDisk();
-    await run(goOnWith(cluster, survivor));
+    await run(recoverQuorumFrom(cluster, survivor));
     survivor.start();
     await time.advance(5_000);
     await run(client.admin.addPartitions('t', 2));

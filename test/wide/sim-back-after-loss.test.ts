@@ -1,14 +1,11 @@
 /** A leader that comes back after an operator has gone on without it, and with less than it had. */
 import { expect, it } from 'vitest';
 import { decodeBatches } from '../broker/storage/cleaner/keyed-batches.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */
 async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   const [former, survivor] = cluster.brokers;
@@ -96,7 +93,7 @@ it('one of a compacted topic that is suspect after a power failure keeps its log
 
 it('a suspect compacted replica that was copied anew is not emptied again while it joins', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   const config = { 'cleanup.policy': 'compact', flush: 'os' };
@@ -121,7 +118,7 @@ it('a suspect compacted replica that was copied anew is not emptied again while 
 
 it('a compacted log that agrees with its leader is copied anew without a warning of lost records', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' };
@@ -142,7 +139,7 @@ it('a compacted log that agrees with its leader is copied anew without a warning
 
 it('who was elected uncleanly, and is passed over before it has led, is not elected with half a copy', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '2' };

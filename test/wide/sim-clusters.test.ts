@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { clusterGoals } from '../sim/cluster/goals.ts';
-import { runSeeds } from '../sim/seeds.ts';
+import { clusterGoals } from '../sim/goals.ts';
+import { runSeeds } from '../sim/runner/seed-pool.ts';
 
 it('300 clusters under faults keep every promise, come to rest and get everywhere', async () => {
   const reached = await runSeeds(1, 300);
@@ -20,7 +20,7 @@ it('records are deleted all the time, and none behind them is lost', async () =>
 
 it('page caches are lost and earlier copies of disks put back, and nothing acknowledged is missed', async () => {
   const reached = await runSeeds(1, 20, { variants: ['going-back'] });
-  expect(reached.get('earlier disk put back')).toBeGreaterThan(0);
+  expect(reached.get('disk rolled back')).toBeGreaterThan(0);
 });
 
 it('controllers are recovered from one that is far behind, and nothing acknowledged is missed', async () => {
@@ -52,8 +52,8 @@ it('messages are late while leaders move and stop, and not even a write at leade
 
 it('nodes learn of several elections by one snapshot, and one of them has to decide the last', async () => {
   const reached = await runSeeds(5, 8, { variants: ['skipping'] });
-  expect(reached.get('epochs passed: by a broker')).toBeGreaterThan(0);
-  expect(reached.get('epochs passed: and has to decide that round')).toBeGreaterThan(0);
+  expect(reached.get('epochs skipped: by a broker')).toBeGreaterThan(0);
+  expect(reached.get('epochs skipped: the controller inherits the election')).toBeGreaterThan(0);
 });
 
 it('leaders and controllers that one broker of five reaches give way, and nothing acknowledged is missed', async () => {

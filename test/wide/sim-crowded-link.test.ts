@@ -3,15 +3,15 @@ import { expect, it } from 'vitest';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
+import { connectClient, createCluster } from '../sim/scenarios/setup.ts';
 
 it('large changes hold up neither the heartbeats of their broker nor its answers to elections', async () => {
   const defaults = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker'], undefined, defaults);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker'], undefined, defaults);
   const { time, network } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(5_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const assignment = Array.from({ length: 300 }, () => [3, 2]);
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   await time.advance(2_000);

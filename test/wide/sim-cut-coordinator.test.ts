@@ -4,8 +4,8 @@ import { coordinatorPartition } from '../../broker/coordinator/runtime/coordinat
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 /** The log of the group, as the node knows it. */
 function groupLogAt({ running }: SimNode) {
@@ -14,7 +14,7 @@ function groupLogAt({ running }: SimNode) {
 }
 
 it('a member leaves a coordinator that is cut off and has too few replicas in sync', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

@@ -3,17 +3,17 @@ import { expect, it } from 'vitest';
 import type { ReaderOptions } from '../../client/reader/reader-options.ts';
 import { Session } from '../../client/session.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
+import { connectClient, createCluster } from '../sim/scenarios/setup.ts';
 
 /**
  * Five records are on both replicas, and five of a later epoch on one alone, which is lost once the read has
  * begun. Tells what was read, and the code that ended it.
  */
 async function readOverCut(optionsOf: (survivor: number) => Partial<ReaderOptions>) {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
   const { time } = world;
   for (const node of cluster.nodes) node.start();
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.advance(1_000);
   const config = { 'min.insync.replicas': 1 };
   const topic = { name: 't', partitions: 1, replicationFactor: 2, config };

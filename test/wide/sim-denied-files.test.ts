@@ -1,7 +1,7 @@
 /** A node was once started as root, and its own user may not open what it wrote then. */
 import { expect, it } from 'vitest';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 import { allOf, failWith, onOperation, onPath } from '../support/runtime/disk-faults.ts';
 
 it.each([
@@ -10,7 +10,7 @@ it.each([
 ] as const)(
   'a leader that may not open its log ends, and a read from %s goes on elsewhere',
   async (_, from) => {
-    const { world, cluster, client } = await runningCluster(
+    const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
       2_000,
     );

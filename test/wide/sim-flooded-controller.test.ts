@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
+import { connectClient, createCluster } from '../sim/scenarios/setup.ts';
 
 interface Flood {
   /** It comes through so many brokers; one more is left alone. */
@@ -17,7 +17,7 @@ const defaults = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
 
 async function flooded({ through, count, everyMs, deadlineMs }: Flood) {
   const brokers = Array.from({ length: through + 1 }, () => 'broker' as const);
-  const { world, cluster } = calmCluster(
+  const { world, cluster } = createCluster(
     ['controller', 'controller', 'controller', ...brokers],
     undefined,
     defaults,
@@ -25,7 +25,7 @@ async function flooded({ through, count, everyMs, deadlineMs }: Flood) {
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(5_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[4]] }), 30_000);
   for (const node of cluster.nodes) if (node.isVoter) node.slowDown(400);
   const { connector } = cluster.clientRuntime('own');

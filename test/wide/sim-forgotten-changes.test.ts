@@ -1,9 +1,9 @@
 /** A lost quorum has forgotten changes that bear on who holds the records of a partition. */
 import { expect, it } from 'vitest';
 import type { Acks } from '../../proto/model/acks.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
-import { goOnWith } from '../sim/cluster/lost-quorum.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
+import { recoverQuorumFrom } from '../sim/cluster/variants/lost-quorum.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 /** One record is on these of the brokers 4 to 7. Controller 1 hears nothing from here on, and is all that `recover` leaves. */
 async function placed(replicas: readonly number[], config: Record<string, string> = {}) {
@@ -11,7 +11,7 @@ async function placed(replicas: readonly number[], config: Record<string, string
     ...Array<'controller'>(3).fill('controller'),
     ...Array<'broker'>(4).fill('broker'),
   ];
-  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const { world, cluster, client } = await startCluster(roles, 3_000);
   const { time } = world;
   const { admin } = client;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 200_000);
@@ -36,7 +36,7 @@ async function placed(replicas: readonly number[], config: Record<string, string
   const recover = async () => {
     for (const broker of cluster.brokers) broker.kill();
     for (const id of [2, 3]) node(id).loseDisk();
-    await run(goOnWith(cluster, node(1)));
+    await run(recoverQuorumFrom(cluster, node(1)));
     await start(1);
   };
   const outcome = () => {

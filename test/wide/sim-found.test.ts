@@ -1,7 +1,7 @@
 /** Seeds that once failed. The defects have tests of their own too: a change of timing gives a seed another story. */
 import { expect, it } from 'vitest';
 import { nothingLeftOut } from '../sim/cluster/reduction.ts';
-import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
+import { simulateCluster } from '../sim/cluster/simulate.ts';
 
 it.each([
   [2301, 'the answer to the proposal of another partition'],

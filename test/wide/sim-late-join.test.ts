@@ -1,13 +1,13 @@
 /** A leader's proposal to let a follower in is under way while that finds bad bytes, and cuts its log to be filled again. */
 import { expect, it } from 'vitest';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 import { flipBit } from '../support/runtime/disk-damage.ts';
 
 const records = 5;
 
 /** The follower is in the in-sync set without the last record, and does not reach its leader. */
 async function letInLate() {
-  const running = await runningCluster(['controller', 'broker', 'broker'], 3_000);
+  const running = await startCluster(['controller', 'broker', 'broker'], 3_000);
   const { world, cluster, client } = running;
   const { time, network } = world;
   const [controller, leader, follower] = cluster.nodes;

@@ -3,14 +3,14 @@ import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../client/cli/commands/cluster-elect.ts';
 import { topicAlterCommand } from '../../client/cli/commands/topic.ts';
 import { runSimulated } from '../client/support/run-command.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 const partition = { topic: 't', partition: 0 };
 
 /** Brokers 2, 3 and 4 with two records each; the first leads. */
 async function threeReplicas(config: Readonly<Record<string, string>>) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
   const [first, second, third] = cluster.brokers;

@@ -1,6 +1,6 @@
 /** The end of a log leaves the disk under a node that runs. */
 import { describe, expect, it } from 'vitest';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 import { truncateFile } from '../support/runtime/disk-damage.ts';
 
 /** Two full segments, and one with room for another. */
@@ -9,7 +9,7 @@ const valueBytes = 1_200;
 
 /** Three replicas, of which one is to lose something. */
 async function withRecords(role: 'leader' | 'follower') {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     3_000,
   );

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { nextRecord } from '../client/support/records.ts';
 import { rejection } from '../client/support/rejection.ts';
-import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
 
 it.each([
   ['it', 'fewer', 1],
@@ -14,7 +14,7 @@ it.each([
   '%s goes on where the epoch began, if that leader has %s older records there',
   async (who, _, count) => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
     const [first, second] = cluster.brokers;
     if (first === undefined || second === undefined) throw new Error('there are three brokers');

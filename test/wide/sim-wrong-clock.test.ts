@@ -1,6 +1,6 @@
 /** Clocks that are set a month ahead, beside a topic that keeps a week and a group that has no members. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
+import { connectClient, createCluster } from '../sim/scenarios/setup.ts';
 
 const monthMs = 30 * 86_400_000;
 const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
@@ -8,10 +8,10 @@ const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'b
 /** What is left after those nodes were ahead for a while, and each replica has led since. */
 async function leftAfter(wrong: readonly number[]) {
   const settings = { 'retention-check-ms': '500', 'offsets-retention-ms': '100000' };
-  const { world, cluster } = calmCluster(roles, undefined, { settings });
+  const { world, cluster } = createCluster(roles, undefined, { settings });
   const { time } = world;
   for (const node of cluster.nodes) node.start();
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const jump = (ms: number) => wrong.map((id) => cluster.nodes[id - 1]?.jumpWall(ms));
   const run = async () => {
     await world.sleep(2_000);

@@ -13,7 +13,7 @@ import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
-import { runningCluster } from '../../sim/cluster/calm-cluster.ts';
+import { startCluster } from '../../sim/scenarios/setup.ts';
 import { singleNodeConfig, startSingleNode } from './single-node.ts';
 
 describe('first start of a node', () => {
@@ -85,7 +85,7 @@ describe('a bootstrapping node', () => {
 
 describe('start-up logging', () => {
   it('logs recovery after a crash, but not on first start or after a clean shutdown', async () => {
-    const { world, cluster, client } = await runningCluster(['broker,controller'], 2_000);
+    const { world, cluster, client } = await startCluster(['broker,controller'], 2_000);
     const { time } = world;
     await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]] }), 30_000);
     cluster.node(1)?.restart();

@@ -9,7 +9,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { WorldNode } from '../../proto/link/link-world.ts';
 import type { MemoryWorld } from '../../proto/link/memory-world.ts';
-import { HashMachine } from '../../sim/hash-machine.ts';
+import { HashMachine } from '../../sim/quorum/hash-machine.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';

@@ -11,7 +11,7 @@ import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { testIdentity, type WorldNode } from '../../proto/link/link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
-import { HashMachine } from '../../sim/hash-machine.ts';
+import { HashMachine } from '../../sim/quorum/hash-machine.ts';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';

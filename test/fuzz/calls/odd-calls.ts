@@ -7,9 +7,9 @@ import type { Client } from '../../../client/client.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcChannel, RpcCodec } from '../../../proto/runtime/rpc.ts';
-import { clientOf, runningCluster } from '../../sim/cluster/calm-cluster.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
-import { describe } from '../../sim/world.ts';
+import { connectClient, startCluster } from '../../sim/scenarios/setup.ts';
+import { formatError } from '../../sim/world.ts';
 import { type PublicMethod, publicMethods } from '../../support/public-methods.ts';
 import { oneOf, several } from '../network/attack.ts';
 import { type FuzzRandom, seededRandom } from '../random.ts';
@@ -37,7 +37,7 @@ const asItIs: RpcCodec<Buffer> = { encode: (bytes) => [bytes], decode: (bytes) =
 
 export async function callOddly(seed: number): Promise<OddCallsReport> {
   const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 600_000);
   const report = { obeyed: new Set<string>(), faults: [] as string[] };
   try {
@@ -49,9 +49,9 @@ export async function callOddly(seed: number): Promise<OddCallsReport> {
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) node.start();
     // Not the same client: a simulated machine that is back does not reset the connections of before.
-    await run(clientOf(cluster).then(expectUsable));
+    await run(connectClient(cluster).then(expectUsable));
   } catch (caught) {
-    report.faults.push(describe(caught));
+    report.faults.push(formatError(caught));
   }
   for (const situation of world.reached.keys())
     if (/^(node-failed|error) /.test(situation) && situation !== 'error broker-unknown')

@@ -1,16 +1,15 @@
 /**
- * S23, as far as it can be seen from outside: whoever waits for an ack has a deadline and hears of it in
- * time, and what is scheduled does not grow without end. It is looked at every now and then: what it
- * looks for lasts.
+ * Checks that every pending acknowledgement has a deadline and completes by then, and that the
+ * event queue stays bounded (S23). Violations persist, so a periodic check is enough.
  */
 import type { Role } from '../../../broker/replication/core/state.ts';
 import { type Checker, Violation } from '../world.ts';
 
-/** A node, as far as requests wait on it. */
+/** The part of a node that holds pending writes. */
 export interface WaitingNode {
   readonly id: number;
   readonly state: string;
-  /** By its own clock. */
+  /** Current time on the node's own clock. */
   readonly now: number;
   readonly replicas: Iterable<WaitingReplica>;
 }
@@ -29,23 +28,23 @@ interface Waiting {
   readonly deadlineMs: number;
 }
 
-/** All that waits for its time, in the whole cluster with its clients. */
+/** The event queue shared by all nodes and clients. */
 export interface Schedule {
   readonly pendingCount: number;
 }
 
-const everyEvents = 1_024;
-/** Some thousand with seven nodes and everybody who uses them. */
-const scheduledMax = 50_000;
-/** Deadlines are looked at by ticks, and a node may have stood still until now. */
-const lateMsMax = 1_000;
+const eventsPerCheck = 1_024;
+/** Seven nodes with their clients normally schedule a few thousand events. */
+const maxScheduledEvents = 50_000;
+/** Grace period: deadlines are only enforced on ticks, and the node may have just resumed. */
+const gracePeriodMs = 1_000;
 
-export class Bounds implements Checker {
+export class BoundsChecker implements Checker {
   readonly name = 'bounds';
   readonly #schedule: Schedule;
   readonly #nodes: readonly WaitingNode[];
   #events = 0;
-  /** By node: since when it has been running without a pause, as far as was seen. */
+  /** The time since which each node has been seen running without a pause. */
   readonly #upSince = new Map<number, number>();
 
   constructor(schedule: Schedule, nodes: readonly WaitingNode[]) {
@@ -54,21 +53,20 @@ export class Bounds implements Checker {
   }
 
   check(): void {
-    if (++this.#events % everyEvents === 0) this.look();
+    if (++this.#events % eventsPerCheck === 0) this.checkNow();
   }
 
-  /** Looks at once. */
-  look(): void {
+  checkNow(): void {
     const { pendingCount } = this.#schedule;
-    if (pendingCount > scheduledMax)
+    if (pendingCount > maxScheduledEvents)
       throw new Violation(this.name, `${pendingCount} events are scheduled`);
     for (const node of this.#nodes) {
-      if (node.state === 'up') this.#lookAt(node);
+      if (node.state === 'up') this.#checkNode(node);
       else this.#upSince.delete(node.id);
     }
   }
 
-  #lookAt(node: WaitingNode): void {
+  #checkNode(node: WaitingNode): void {
     const { id, now } = node;
     const since = this.#upSince.get(id) ?? now;
     this.#upSince.set(id, Math.min(since, now));
@@ -77,11 +75,14 @@ export class Bounds implements Checker {
       for (const [level, waiters] of Object.entries(state.role.waiting)) {
         const late = waiters.find(
           ({ deadlineMs }) =>
-            !Number.isFinite(deadlineMs) || now - Math.max(since, deadlineMs) > lateMsMax,
+            !Number.isFinite(deadlineMs) || now - Math.max(since, deadlineMs) > gracePeriodMs,
         );
         if (late === undefined) continue;
         const where = `node ${id} ${topicId}/${partition}`;
-        throw new Violation(this.name, `${where}: ${level} waits beyond ${late.deadlineMs}`);
+        throw new Violation(
+          this.name,
+          `${where}: an acks=${level} write is still pending after its deadline ${late.deadlineMs}`,
+        );
       }
     }
   }

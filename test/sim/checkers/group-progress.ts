@@ -1,56 +1,55 @@
 /**
- * What a consumer group has handled and committed. Every record is handled at least once: none is handed
- * out before all below it were handled. Committed offsets never go back: who is given a partition begins
- * nowhere below what somebody had been told to be committed.
+ * Checks at-least-once delivery in a consumer group. No record is delivered before all earlier ones
+ * were processed, and a newly assigned member never starts below an acknowledged commit.
  */
 import { Violation } from '../world.ts';
 
-export class GroupProgress {
+export class GroupProgressChecker {
   readonly #group: string;
-  /** By `topic/partition`: everything below was handled by somebody. */
+  /** Offset of the first unprocessed record, by `topic/partition`. */
   readonly #handled = new Map<string, number>();
   readonly #committed = new Map<string, number>();
-  /** By member and place: where its first record has to lie at the least. */
+  /** Lowest offset at which a member may start, by member and partition. */
   readonly #floors = new Map<string, number>();
 
   constructor(group: string) {
     this.#group = group;
   }
 
-  handled(place: string): number {
-    return this.#handled.get(place) ?? 0;
+  handled(partitionKey: string): number {
+    return this.#handled.get(partitionKey) ?? 0;
   }
 
-  /** A member was told that everything below is committed. */
-  committed(place: string, to: number): void {
-    this.#committed.set(place, Math.max(this.#committed.get(place) ?? 0, to));
+  /** Records an acknowledged offset commit. */
+  committed(partitionKey: string, to: number): void {
+    this.#committed.set(partitionKey, Math.max(this.#committed.get(partitionKey) ?? 0, to));
   }
 
-  /** A member reads the partition from here on, from where the group has committed. */
-  assigned(member: string, place: string): void {
-    this.#floors.set(`${member} ${place}`, this.#committed.get(place) ?? 0);
+  /** Records an assignment. The member must resume from the committed offset. */
+  assigned(member: string, partitionKey: string): void {
+    this.#floors.set(`${member} ${partitionKey}`, this.#committed.get(partitionKey) ?? 0);
   }
 
-  /** A member handles a record; returns what is wrong with that. */
-  take(member: string, place: string, offset: number): string | undefined {
-    const handled = this.handled(place);
+  /** Records a delivery to a member. Returns the violation, if any. */
+  delivered(member: string, partitionKey: string, offset: number): string | undefined {
+    const handled = this.handled(partitionKey);
     if (offset > handled)
-      return `${this.#group}: ${place} ${offset} is handed out, ${handled} was not handled`;
-    if (offset === handled) this.#handled.set(place, offset + 1);
-    const floor = this.#floors.get(`${member} ${place}`) ?? 0;
-    this.#floors.delete(`${member} ${place}`);
+      return `${this.#group}: ${partitionKey} offset ${offset} was delivered, but ${handled} was not handled`;
+    if (offset === handled) this.#handled.set(partitionKey, offset + 1);
+    const floor = this.#floors.get(`${member} ${partitionKey}`) ?? 0;
+    this.#floors.delete(`${member} ${partitionKey}`);
     if (offset < floor)
-      return `${this.#group}: ${member} begins ${place} at ${offset}, committed was ${floor}`;
+      return `${this.#group}: ${member} begins ${partitionKey} at ${offset}, committed was ${floor}`;
     return undefined;
   }
 
-  /** What the coordinator has at the end. */
-  found(place: string, committed: number): void {
-    const told = this.#committed.get(place) ?? 0;
-    if (committed < told)
+  /** Checks the offset that the coordinator holds at the end of the run. */
+  checkFinalOffset(partitionKey: string, committed: number): void {
+    const acknowledged = this.#committed.get(partitionKey) ?? 0;
+    if (committed < acknowledged)
       throw new Violation(
         'group-progress',
-        `${this.#group}: ${committed} is committed of ${place}, a member was told ${told}`,
+        `${this.#group}: the committed offset of ${partitionKey} is ${committed}, but a commit of ${acknowledged} was acknowledged`,
       );
   }
 }

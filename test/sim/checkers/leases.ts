@@ -1,63 +1,60 @@
 /**
- * S25: a broker whose lease has ended acknowledges nothing at `none` or `leader`, and no degraded
- * `semi-sync` (rule 6.7): from the moment on at which it ends by the broker's own clock, whatever the
- * broker has noticed, and also before what was queued while it stood still (rule B3.14).
- *
- * It listens to what each replica answers, so that no ack leaves between two looks.
+ * Checks that a broker with an expired lease acknowledges nothing at `none`, `leader` or degraded
+ * `semi-sync` (S25, rule 6.7). This applies from the moment of expiry on the broker's clock, even
+ * to requests queued during a pause (rule B3.14). The checker wraps `produce` to see every result.
  */
 import type { ProduceResult } from '../../../broker/replication/core/effects.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { World } from '../world.ts';
 
-/** A broker, in the life that hosts the replica. */
+/** The broker process that hosts a replica. */
 export interface LeasedBroker {
   readonly id: number;
-  /** By its own clock. */
+  /** Current time on the broker's own clock. */
   now(): number;
   leaseUntil(): number;
 }
 
-/** What answers. */
-export interface AnsweringReplica {
+export interface ProduceTarget {
   readonly topicId: string;
   readonly partition: number;
   produce: PartitionDriver['produce'];
 }
 
-export class Leases {
+export class LeaseChecker {
   readonly #world: World;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Judges all that the replica answers from here on. */
-  watch(broker: LeasedBroker, replica: AnsweringReplica): void {
+  /** Checks all future produce results of the replica. */
+  watch(broker: LeasedBroker, replica: ProduceTarget): void {
     const { produce } = replica;
     replica.produce = (batch, header, options, done) =>
       produce.call(replica, batch, header, options, (result) => {
-        this.#judge(broker, replica, options.acks, result);
+        this.#checkResult(broker, replica, options.acks, result);
         done(result);
       });
   }
 
-  #judge(
+  #checkResult(
     broker: LeasedBroker,
-    { topicId, partition }: AnsweringReplica,
+    { topicId, partition }: ProduceTarget,
     acks: Acks,
     result: ProduceResult,
   ): void {
     if (result.kind === 'failed') {
-      if (result.code === 'LEASE_LOST') this.#world.reach('write without a lease refused');
+      if (result.code === 'LEASE_LOST') this.#world.reach('write without a lease rejected');
       return;
     }
-    const restsOnLease = acks === 'none' || acks === 'leader' || result.receipt.isDegraded;
-    const late = broker.now() - broker.leaseUntil();
-    if (!restsOnLease || late < 0) return;
+    const needsLease = acks === 'none' || acks === 'leader' || result.receipt.isDegraded;
+    const expiredForMs = broker.now() - broker.leaseUntil();
+    if (!needsLease || expiredForMs < 0) return;
     this.#world.fail(
       'lease',
-      `node ${broker.id} acknowledges at ${acks} in ${topicId}/${partition}, ${late.toFixed(3)} ms after its lease`,
+      `node ${broker.id} acknowledged an acks=${acks} write to ${topicId}/${partition} ${expiredForMs.toFixed(3)} ms after its lease expired`,
     );
   }
 }

@@ -1,7 +1,6 @@
 /**
- * What the controllers commit about partitions. S22: at one revision every node has the same. S9: epochs
- * and revisions only rise. S10: the sets fit each other: who is in sync is a replica, the leader is in
- * sync, nobody is both in sync and merely eligible, and a suspect is neither.
+ * Checks committed partition metadata: all nodes agree at each revision (S22), epochs and revisions
+ * never decrease (S9), and leader, ISR, ELR and suspects are consistent (S10).
  */
 import type { RaftState } from '../../../controller/raft/core/state.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
@@ -9,21 +8,24 @@ import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import { type Checker, Violation, type World } from '../world.ts';
 
-/** A node, as far as it holds metadata. */
+/** The part of a node that holds metadata. */
 export interface WatchedNode {
   readonly id: NodeId;
-  /** Processes so far. */
+  /** Number of process starts. */
   readonly starts: number;
   readonly running:
-    | { readonly broker: Holder | undefined; readonly controller: WatchedController | undefined }
+    | {
+        readonly broker: ImageHolder | undefined;
+        readonly controller: WatchedController | undefined;
+      }
     | undefined;
 }
 
-interface Holder {
+interface ImageHolder {
   readonly image: MetadataImage;
 }
 
-interface WatchedController extends Holder {
+interface WatchedController extends ImageHolder {
   readonly quorum: { readonly state: Pick<RaftState, 'role' | 'hard'> };
 }
 
@@ -32,7 +34,7 @@ interface LastImage {
   start: number;
 }
 
-export class Metadata implements Checker {
+export class MetadataChecker implements Checker {
   readonly name = 'metadata';
   readonly #world: World;
   readonly #cluster: { readonly nodes: readonly WatchedNode[] };
@@ -40,17 +42,17 @@ export class Metadata implements Checker {
     controller: new Map(),
     broker: new Map(),
   };
-  /** What the partitions were at a revision, as whoever applied it first told. */
+  /** Serialized partitions at each revision, from the first node that applied it. */
   readonly #atRevision = new Map<number, string>();
   readonly #highest = new Map<string, PartitionState>();
   readonly #terms = new Map<number, number>();
 
-  /** `topicId/partition@node` of replicas that were moved elsewhere since their node was last asked about. */
+  /** Replicas (`topicId/partition@node`) unassigned since the last `takeMoved` call for them. */
   readonly #moved = new Set<string>();
-  /** The same: the last revision at which it is known to be elsewhere. */
-  readonly #elsewhere = new Map<string, number>();
-  /** The same, as a partition epoch. */
-  readonly #elsewhereInEpoch = new Map<string, number>();
+  /** The last revision at which each replica was seen unassigned. */
+  readonly #unassignedAt = new Map<string, number>();
+  /** The last partition epoch in which each replica was seen unassigned. */
+  readonly #unassignedInEpoch = new Map<string, number>();
   /** The revision at which a topic was first seen. */
   readonly #topics = new Map<TopicId, number>();
   readonly #deleted = new Set<string>();
@@ -61,44 +63,51 @@ export class Metadata implements Checker {
   }
 
   /**
-   * The newest that was committed of a partition, by `topicId/partition`. Nothing once its topic is deleted: no image
-   * shows a change that was committed with the deletion, and the leader goes by the answer to its proposal.
+   * Returns the newest committed state of a partition, or undefined once its topic is deleted. A
+   * change committed together with the deletion appears in no image, yet the leader acts on it.
    */
-  partition(place: string): PartitionState | undefined {
-    return this.#isDeleted(place) ? undefined : this.#highest.get(place);
+  partition(partitionKey: string): PartitionState | undefined {
+    return this.#isDeleted(partitionKey) ? undefined : this.#highest.get(partitionKey);
   }
 
-  /** Whether the replica was moved elsewhere since this was last asked: then its log is gone. */
-  takeMoved(place: string, node: number): boolean {
-    return this.#moved.delete(`${place}@${node}`);
+  /** Whether the replica was unassigned, and so lost its log, since the previous call. */
+  takeMoved(partitionKey: string, node: number): boolean {
+    return this.#moved.delete(`${partitionKey}@${node}`);
   }
 
-  /** Whether a committed record took the replica from the node, or its topic away, at `since` or later. */
-  wasTaken(place: string, node: number, since: number): boolean {
-    return this.#isDeleted(place) || (this.#elsewhere.get(`${place}@${node}`) ?? -1) >= since;
+  /** Whether the topic was deleted, or the replica was unassigned at revision `since` or later. */
+  wasUnassigned(partitionKey: string, node: number, since: number): boolean {
+    return (
+      this.#isDeleted(partitionKey) ||
+      (this.#unassignedAt.get(`${partitionKey}@${node}`) ?? -1) >= since
+    );
   }
 
   /** Whether the node had no such replica in some partition epoch after this one. */
-  wasMovedAfter(place: string, node: number, partitionEpoch: number): boolean {
-    return (this.#elsewhereInEpoch.get(`${place}@${node}`) ?? -1) > partitionEpoch;
+  wasMovedAfter(partitionKey: string, node: number, partitionEpoch: number): boolean {
+    return (this.#unassignedInEpoch.get(`${partitionKey}@${node}`) ?? -1) > partitionEpoch;
   }
 
   check(): void {
     for (const node of this.#cluster.nodes) {
       const { running } = node;
       if (running === undefined) continue;
-      this.#look('broker', node, running.broker?.image);
-      this.#look('controller', node, running.controller?.image);
+      this.#checkImage('broker', node, running.broker?.image);
+      this.#checkImage('controller', node, running.controller?.image);
       const state = running.controller?.quorum.state;
       if (state?.role.kind === 'leader') this.#checkTerm(node.id, state.hard.term);
     }
   }
 
-  #isDeleted(place: string): boolean {
-    return this.#deleted.has(place.slice(0, place.indexOf('/')));
+  #isDeleted(partitionKey: string): boolean {
+    return this.#deleted.has(partitionKey.slice(0, partitionKey.indexOf('/')));
   }
 
-  #look(role: 'controller' | 'broker', node: WatchedNode, image: MetadataImage | undefined): void {
+  #checkImage(
+    role: 'controller' | 'broker',
+    node: WatchedNode,
+    image: MetadataImage | undefined,
+  ): void {
     let last = this.#last[role].get(node);
     if (last === undefined)
       this.#last[role].set(node, (last = { image: undefined, start: node.starts }));
@@ -130,7 +139,7 @@ export class Metadata implements Checker {
     const known = this.#atRevision.get(image.revision);
     if (known === undefined) this.#atRevision.set(image.revision, text);
     else if (known !== text)
-      throw new Violation(this.name, `node ${node.id} has another image at ${image.revision}`);
+      throw new Violation(this.name, `node ${node.id} has a different image at ${image.revision}`);
   }
 
   #noteDeleted({ topics, revision }: MetadataImage): void {
@@ -141,26 +150,27 @@ export class Metadata implements Checker {
     }
   }
 
-  #checkPartition(place: string, state: PartitionState, revision: number): void {
-    const highest = this.#highest.get(place);
+  #checkPartition(partitionKey: string, state: PartitionState, revision: number): void {
+    const highest = this.#highest.get(partitionKey);
     if (highest !== undefined && highest.partitionEpoch >= state.partitionEpoch) return;
-    this.#highest.set(place, state);
+    this.#highest.set(partitionKey, state);
     for (const { id } of this.#cluster.nodes)
       if (!state.replicas.includes(id)) {
-        this.#moved.add(`${place}@${id}`);
-        this.#elsewhere.set(`${place}@${id}`, revision);
-        this.#elsewhereInEpoch.set(`${place}@${id}`, state.partitionEpoch);
+        this.#moved.add(`${partitionKey}@${id}`);
+        this.#unassignedAt.set(`${partitionKey}@${id}`, revision);
+        this.#unassignedInEpoch.set(`${partitionKey}@${id}`, state.partitionEpoch);
       }
     const { isr, elr, replicas, leader, suspects, leaderEpoch } = state;
-    const fail = (what: string): never => {
-      throw new Violation('in-sync-sets', `${place} at ${revision}: ${what}`);
+    const fail = (problem: string): never => {
+      throw new Violation('in-sync-sets', `${partitionKey} at ${revision}: ${problem}`);
     };
-    if (highest !== undefined && leaderEpoch < highest.leaderEpoch) fail('the epoch goes back');
-    if (isr.some((one) => !replicas.includes(one))) fail('in sync without a replica');
-    if (isr.some((one) => elr.includes(one))) fail('in sync and eligible');
-    if (leader !== undefined && !isr.includes(leader)) fail('the leader is not in sync');
-    if (suspects.some((one) => isr.includes(one) || elr.includes(one)))
-      fail('a suspect is trusted');
+    if (highest !== undefined && leaderEpoch < highest.leaderEpoch)
+      fail('the leader epoch decreased');
+    if (isr.some((node) => !replicas.includes(node))) fail('an ISR member is not a replica');
+    if (isr.some((node) => elr.includes(node))) fail('the ISR and ELR overlap');
+    if (leader !== undefined && !isr.includes(leader)) fail('the leader is not in the ISR');
+    if (suspects.some((node) => isr.includes(node) || elr.includes(node)))
+      fail('a suspect is in the ISR or ELR');
     if (elr.length > 0) this.#world.reach('eligible outside the in-sync set');
     if (suspects.length > 0) this.#world.reach('suspect replica');
     const isEligibleElected =
@@ -168,13 +178,13 @@ export class Metadata implements Checker {
     if (isEligibleElected === true) this.#world.reach('eligible replica elected');
     if (highest !== undefined && highest.semiSyncMembers.length > state.semiSyncMembers.length)
       this.#world.reach('semi-sync members settled');
-    if (state.semiSyncMembers.some((one) => !isr.includes(one)))
+    if (state.semiSyncMembers.some((node) => !isr.includes(node)))
       this.#world.reach('semi-sync member outside the in-sync set');
     if (highest !== undefined && highest.isr.length < isr.length) this.#world.reach('isr grows');
     if (highest !== undefined && highest.isr.length > isr.length) this.#world.reach('isr shrinks');
   }
 
-  /** S19: one leader a term. */
+  /** Checks that each term has at most one leader (S19). */
   #checkTerm(node: number, term: number): void {
     const known = this.#terms.get(term);
     if (known === undefined) this.#terms.set(term, node);

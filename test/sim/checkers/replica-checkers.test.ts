@@ -11,25 +11,29 @@ import {
   nodes,
   replica,
 } from '../../broker/replication/core/builders.ts';
-import type { ReplicaChange, SeenReplica } from '../cluster/replica-watch.ts';
 import { World } from '../world.ts';
-import { Acknowledgements } from './acknowledgements.ts';
-import { Candidates } from './candidates.ts';
-import { CommittedRecords } from './committed-records.ts';
-import { DeletedRecords } from './deleted-records.ts';
-import { Losses } from './losses.ts';
-import { MaximalIsr } from './maximal-isr.ts';
-import { OneLeader } from './one-leader.ts';
-import { OwnCuts } from './own-cuts.ts';
-import { PromisedRecords } from './promised-records.ts';
-import { Watermark } from './watermark.ts';
+import {
+  AckLevelChecker,
+  AcknowledgedRecordsChecker,
+  CommittedRecordsChecker,
+  DeletedRecordsChecker,
+} from './durability.ts';
+import { LossTracker } from './losses.ts';
+import type { ReplicaChange, SeenReplica } from './replica-watch.ts';
+import {
+  CandidateChecker,
+  MaximalIsrChecker,
+  SingleLeaderChecker,
+  TruncationChecker,
+  WatermarkChecker,
+} from './replication.ts';
 
-const place = 't/0';
+const partitionKey = 't/0';
 
-function seen(node: number, over: Partial<SeenReplica> = {}): SeenReplica {
-  const state = over.driver?.state ?? replica(over.end ?? 0);
+function seen(node: number, overrides: Partial<SeenReplica> = {}): SeenReplica {
+  const state = overrides.driver?.state ?? replica(overrides.end ?? 0);
   return {
-    place,
+    partitionKey,
     node: nodeId(node),
     start: 1,
     boot: 0,
@@ -42,23 +46,23 @@ function seen(node: number, over: Partial<SeenReplica> = {}): SeenReplica {
     },
     role: state.role,
     watermark: 0,
-    stored: over.end ?? 0,
+    stored: overrides.end ?? 0,
     end: 0,
     logStart: 0,
     verifiedEpoch: state.verifiedEpoch,
-    ...over,
+    ...overrides,
   };
 }
 
-function change(one: SeenReplica, over: Partial<ReplicaChange> = {}): ReplicaChange {
-  return { replica: one, before: undefined, earlier: undefined, ...over };
+function change(observed: SeenReplica, overrides: Partial<ReplicaChange> = {}): ReplicaChange {
+  return { replica: observed, before: undefined, earlier: undefined, ...overrides };
 }
 
 function leading(): Role {
   return leader().role;
 }
 
-const everybody = {
+const fullIsr = {
   leader: nodeId(1),
   leaderEpoch: leaderEpoch(1),
   isr: nodes(1, 2, 3),
@@ -66,22 +70,22 @@ const everybody = {
   roundPurpose: 'unspecified' as const,
 };
 
-describe('S5: a leader waits for everybody who is in sync', () => {
-  it('holds where the committed set is within what the leader waits for', () => {
-    const checker = new MaximalIsr(() => ({ ...everybody, isr: nodes(1, 2) }));
+describe('MaximalIsrChecker', () => {
+  it('passes when the leader waits for the whole committed ISR', () => {
+    const checker = new MaximalIsrChecker(() => ({ ...fullIsr, isr: nodes(1, 2) }));
     expect(() => checker.changed(change(seen(1, { role: leading() })))).not.toThrow();
   });
 
-  it('is violated by a leader that has forgotten a member', () => {
-    const checker = new MaximalIsr(() => ({ ...everybody, isr: nodes(1, 2, 3, 4) }));
+  it('fails when the leader does not wait for an ISR member', () => {
+    const checker = new MaximalIsrChecker(() => ({ ...fullIsr, isr: nodes(1, 2, 3, 4) }));
     expect(() => checker.changed(change(seen(1, { role: leading() })))).toThrow(
       'node 4 is in sync',
     );
   });
 
-  it('says nothing of a leader that another epoch has replaced', () => {
-    const checker = new MaximalIsr(() => ({
-      ...everybody,
+  it('ignores a leader of an older epoch', () => {
+    const checker = new MaximalIsrChecker(() => ({
+      ...fullIsr,
       leaderEpoch: leaderEpoch(2),
       isr: nodes(4),
     }));
@@ -89,175 +93,184 @@ describe('S5: a leader waits for everybody who is in sync', () => {
   });
 });
 
-describe('S2: whoever may be elected has all that was committed', () => {
-  const candidates = (stored: number, isRegistered: boolean): Candidates =>
-    new Candidates(() => ({ ...everybody, isr: nodes(1), elr: nodes(2) }), {
+describe('CandidateChecker', () => {
+  const candidates = (stored: number, isRegistered: boolean): CandidateChecker =>
+    new CandidateChecker(() => ({ ...fullIsr, isr: nodes(1), elr: nodes(2) }), {
       latest: (_, node) => seen(node, { end: node === 2 ? stored : 9 }),
       isRegistered: () => isRegistered,
     });
   const rises = change(seen(1, { watermark: 5 }));
 
-  it('holds for an eligible replica that has stored it', () => {
+  it('passes when an ELR member stores all committed records', () => {
     expect(() => candidates(5, true).changed(rises)).not.toThrow();
   });
 
-  it('is violated by an eligible replica that lacks a record', () => {
+  it('fails when an ELR member lacks a committed record', () => {
     expect(() => candidates(4, true).changed(rises)).toThrow('node 2 may be elected');
   });
 
-  it('is violated by a member that makes its log anew, though nothing more is committed', () => {
+  it('fails when an ISR member recreates its log, even without new commits', () => {
     let stored = 5;
-    const checker = new Candidates(() => everybody, {
+    const checker = new CandidateChecker(() => fullIsr, {
       latest: (_, node) => seen(node, { end: node === 2 ? stored : 9 }),
       isRegistered: () => true,
     });
     checker.changed(rises);
     stored = 0;
-    const anew = change(seen(2, { end: 0 }), { earlier: seen(2, { end: 5 }) });
-    expect(() => checker.changed(anew)).toThrow('node 2 may be elected');
+    const recreated = change(seen(2, { end: 0 }), { earlier: seen(2, { end: 5 }) });
+    expect(() => checker.changed(recreated)).toThrow('node 2 may be elected');
   });
 
-  it('does not ask a process that the controllers do not know yet', () => {
+  it('ignores a process that has not registered yet', () => {
     expect(() => candidates(0, false).changed(rises)).not.toThrow();
   });
 });
 
-describe('S12 and S24: what a replica had is not cut', () => {
+describe('TruncationChecker', () => {
   const before = { role: replica().role, watermark: 5, stored: 7, end: 7, logStart: 0 };
 
-  it('holds for a cut down to the watermark', () => {
-    const checker = new OwnCuts(new World(1), () => true);
+  it('allows truncating to the high watermark', () => {
+    const checker = new TruncationChecker(new World(1), () => true);
     expect(() => checker.changed(change(seen(1, { end: 5 }), { before }))).not.toThrow();
   });
 
-  it('is violated by a cut below it', () => {
-    const checker = new OwnCuts(new World(1), () => true);
-    expect(() => checker.changed(change(seen(1, { end: 4 }), { before }))).toThrow('own-cuts');
+  it('fails on truncation below the high watermark', () => {
+    const checker = new TruncationChecker(new World(1), () => true);
+    expect(() => checker.changed(change(seen(1, { end: 4 }), { before }))).toThrow('truncation');
   });
 
-  it('is violated by a process that begins with less than was stored', () => {
-    const checker = new OwnCuts(new World(1), () => true);
+  it('fails when a restart loses stored records', () => {
+    const checker = new TruncationChecker(new World(1), () => true);
     const earlier = seen(1, { end: 7 });
     expect(() => checker.changed(change(seen(1, { end: 6 }), { earlier }))).toThrow(
       'stored-survives',
     );
   });
 
-  it('allows that on another disk', () => {
-    const checker = new OwnCuts(new World(1), () => false);
+  it('allows losing stored records when the disk was replaced', () => {
+    const checker = new TruncationChecker(new World(1), () => false);
     const earlier = seen(1, { end: 7 });
     expect(() => checker.changed(change(seen(1, { end: 0 }), { earlier }))).not.toThrow();
   });
 });
 
-describe('S14: an acknowledgement says what is so', () => {
-  it('finds `all` above the watermark', () => {
-    const checker = new Acknowledgements(2);
+describe('AckLevelChecker', () => {
+  it('reports acks=all for an uncommitted offset', () => {
+    const checker = new AckLevelChecker(2);
     checker.changed(change(seen(1, { watermark: 5, end: 9 })));
-    expect(checker.acknowledged(place, 4, 'all')).toBeUndefined();
-    expect(checker.acknowledged(place, 5, 'all')).toContain('5 at all');
+    expect(checker.acknowledged(partitionKey, 4, 'all')).toBeUndefined();
+    expect(checker.acknowledged(partitionKey, 5, 'all')).toContain(
+      'offset 5 acknowledged at acks=all',
+    );
   });
 
-  it('finds `semi-sync` with too few who have stored it', () => {
-    const checker = new Acknowledgements(2);
+  it('reports acks=semi-sync for a record stored on too few replicas', () => {
+    const checker = new AckLevelChecker(2);
     checker.changed(change(seen(1, { end: 9 })));
-    expect(checker.acknowledged(place, 8, 'semi-sync')).toContain('stored by 1 of 2');
+    expect(checker.acknowledged(partitionKey, 8, 'semi-sync')).toContain('stored by 1 of 2');
     checker.changed(change(seen(2, { end: 9 })));
-    expect(checker.acknowledged(place, 8, 'semi-sync')).toBeUndefined();
+    expect(checker.acknowledged(partitionKey, 8, 'semi-sync')).toBeUndefined();
   });
 });
 
-describe('S9 and S1: who leads', () => {
-  it('finds two processes that lead one epoch', () => {
-    const checker = new OneLeader(new World(1));
+describe('checks of a new leader', () => {
+  it('fail when two processes lead the same epoch', () => {
+    const checker = new SingleLeaderChecker(new World(1));
     checker.changed(change(seen(1, { role: leading() })));
     expect(() => checker.changed(change(seen(2, { role: leading() })))).toThrow('one-leader');
   });
 
-  it('finds a leader with a deleted record', () => {
-    const checker = new DeletedRecords();
-    checker.acknowledged(place, 3);
+  it('fail when the leader holds a deleted record', () => {
+    const checker = new DeletedRecordsChecker();
+    checker.acknowledged(partitionKey, 3);
     const leadFrom = (logStart: number) =>
       checker.changed(change(seen(1, { role: leading(), logStart })));
     expect(() => leadFrom(3)).not.toThrow();
     expect(() => leadFrom(2)).toThrow('deleted-stays-deleted');
   });
 
-  it('finds a leader without a promised record', () => {
-    const checker = new PromisedRecords();
-    checker.acknowledged(place, 6);
+  it('fail when the leader lacks an acknowledged record', () => {
+    const checker = new AcknowledgedRecordsChecker();
+    checker.acknowledged(partitionKey, 6);
     expect(() => checker.changed(change(seen(1, { role: leading(), end: 7 })))).not.toThrow();
-    expect(() => checker.changed(change(seen(1, { role: leading(), end: 6 })))).toThrow('promised');
+    expect(() => checker.changed(change(seen(1, { role: leading(), end: 6 })))).toThrow(
+      'leader-has-acknowledged',
+    );
   });
 });
 
-describe('what an unclean election loses', () => {
-  /** Begins to lead `epoch` with records of epoch 1 alone; the election of epoch 2 was unclean. */
-  const begins = (epoch: number, end: number, logStart = 0): ReplicaChange => {
+describe('LossTracker', () => {
+  /**
+   * Becomes leader of `epoch` holding only records of epoch 1. The election of epoch 2 was unclean.
+   */
+  const becomeLeader = (epoch: number, end: number, logStart = 0): ReplicaChange => {
     const state = leader();
     const { role, metadata } = state;
-    if (role.kind !== 'leader' || metadata === undefined) throw new Error('it leads');
+    if (role.kind !== 'leader' || metadata === undefined) throw new Error('expected a leader');
     state.role = { ...role, epoch: leaderEpoch(epoch), epochStart: offset(end) };
     state.metadata = { ...metadata, uncleanEpoch: epoch > 1 ? leaderEpoch(2) : undefined };
     state.verifiedEpoch = leaderEpoch(epoch);
     state.log.history = [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
     return change(seen(1, { driver: { ...seen(1).driver, state }, end, logStart }));
   };
-  /** Offset 9 is promised and lost, then 5 is promised. */
+  /** Offset 9 is acknowledged and lost, then offset 5 is acknowledged. */
   const thenLeads = (end: number, logStart: number) => () => {
-    const losses = new Losses();
-    const promised = new PromisedRecords(losses);
-    const tell = (one: ReplicaChange) => [losses, promised].forEach((to) => to.changed(one));
-    tell(begins(1, 0));
-    promised.acknowledged(place, 9);
-    tell(begins(2, 5));
-    expect([1, 2].map((epoch) => losses.lostFrom(place, epoch))).toEqual([5, Infinity]);
-    promised.acknowledged(place, 5);
-    tell(begins(3, end, logStart));
+    const losses = new LossTracker();
+    const promised = new AcknowledgedRecordsChecker(losses);
+    const notify = (observed: ReplicaChange) =>
+      [losses, promised].forEach((to) => to.changed(observed));
+    notify(becomeLeader(1, 0));
+    promised.acknowledged(partitionKey, 9);
+    notify(becomeLeader(2, 5));
+    expect([1, 2].map((epoch) => losses.lostFrom(partitionKey, epoch))).toEqual([5, Infinity]);
+    promised.acknowledged(partitionKey, 5);
+    notify(becomeLeader(3, end, logStart));
   };
 
-  it('is forgiven, and nothing that is promised afterwards', () => {
+  it('excuses records lost in an unclean election, but none acknowledged afterwards', () => {
     expect(thenLeads(6, 0)).not.toThrow();
-    expect(thenLeads(5, 0)).toThrow('leader-has-promised');
-    expect(thenLeads(6, 6)).toThrow('promised-not-deleted');
+    expect(thenLeads(5, 0)).toThrow('leader-has-acknowledged');
+    expect(thenLeads(6, 6)).toThrow('acknowledged-not-deleted');
   });
 });
 
-describe('S8: the watermark', () => {
-  const nobody = new Watermark({ latest: () => undefined });
+describe('WatermarkChecker', () => {
+  const withoutPeers = new WatermarkChecker({ latest: () => undefined });
   const before = { role: replica().role, watermark: 5, stored: 7, end: 7, logStart: 0 };
 
-  it('is found above the log, and going back', () => {
-    expect(() => nobody.changed(change(seen(1, { watermark: 8, end: 7 })))).toThrow('above');
-    expect(() => nobody.changed(change(seen(1, { watermark: 4, end: 7 }), { before }))).toThrow(
-      'back from 5 to 4',
-    );
+  it('fails when the high watermark exceeds the log end offset or decreases', () => {
+    expect(() => withoutPeers.changed(change(seen(1, { watermark: 8, end: 7 })))).toThrow('above');
+    expect(() =>
+      withoutPeers.changed(change(seen(1, { watermark: 4, end: 7 }), { before })),
+    ).toThrow('back from 5 to 4');
   });
 
-  it('goes back where a follower begins anew only if that had no records', () => {
+  it('allows a reset follower to lower its high watermark only if it was empty', () => {
     const state = replica();
     applyInput(state, { kind: 'metadata', metadata: metadata({ leader: nodeId(2) }) });
-    const anew = seen(1, { role: state.role, watermark: 3, logStart: 3, end: 3 });
+    const recreated = seen(1, { role: state.role, watermark: 3, logStart: 3, end: 3 });
     const from = (logStart: number) => () =>
-      nobody.changed(change(anew, { before: { ...before, logStart, end: 5 } }));
+      withoutPeers.changed(change(recreated, { before: { ...before, logStart, end: 5 } }));
     expect(from(5)).not.toThrow();
     expect(from(4)).toThrow('back from 5 to 3');
   });
 
-  it('is found above what somebody in sync has stored', () => {
+  it("fails when the high watermark exceeds an ISR member's stored offset", () => {
     const role = leading();
-    const checker = new Watermark({ latest: (_, node) => seen(node, { end: node === 3 ? 5 : 7 }) });
+    const checker = new WatermarkChecker({
+      latest: (_, node) => seen(node, { end: node === 3 ? 5 : 7 }),
+    });
     const rises = change(seen(1, { role, watermark: 6, end: 7 }), { before: { ...before, role } });
     expect(() => checker.changed(rises)).toThrow('node 3 stored 5');
   });
 
-  it('may rest on a deleted log only while the leader has not heard of the move', () => {
+  it('allows counting a deleted log only while the leader is unaware of the reassignment', () => {
     const role = leading();
     const rise = (wasMoved: boolean, hadStored: number) => () => {
-      const anew = seen(3, { end: 0 });
-      const latest = (_: string, node: number) => (node === 3 ? anew : seen(node, { end: 7 }));
-      const checker = new Watermark({ latest }, () => wasMoved);
-      checker.changed(change(anew, { earlier: seen(3, { end: hadStored }) }));
+      const recreated = seen(3, { end: 0 });
+      const latest = (_: string, node: number) => (node === 3 ? recreated : seen(node, { end: 7 }));
+      const checker = new WatermarkChecker({ latest }, () => wasMoved);
+      checker.changed(change(recreated, { earlier: seen(3, { end: hadStored }) }));
       const leader = seen(1, { role, watermark: 6, end: 7 });
       checker.changed(change(leader, { before: { ...before, role } }));
     };
@@ -267,7 +280,7 @@ describe('S8: the watermark', () => {
   });
 });
 
-describe('S3, S6 and S7: one batch at a place', () => {
+describe('CommittedRecordsChecker', () => {
   const batch = (value: string, epoch = 1): Buffer => {
     const builder = new BatchBuilder({ maxBytes: 1000 });
     builder.append(1, null, Buffer.from(value));
@@ -276,23 +289,23 @@ describe('S3, S6 and S7: one batch at a place', () => {
     return bytes;
   };
   const holding = (node: number, bytes: Buffer): ReplicaChange => {
-    const one = seen(node, { watermark: 1, end: 1 });
+    const observed = seen(node, { watermark: 1, end: 1 });
     return change({
-      ...one,
-      driver: { ...one.driver, log: { isDamaged: false, read: () => [bytes] } },
+      ...observed,
+      driver: { ...observed.driver, log: { isDamaged: false, read: () => [bytes] } },
     });
   };
 
-  it('holds for the same bytes, and is violated by other ones or another epoch', () => {
-    const checker = new CommittedRecords(new World(1));
+  it('fails when replicas differ in the bytes or epoch of a committed batch', () => {
+    const checker = new CommittedRecordsChecker(new World(1));
     checker.changed(holding(1, batch('v')));
     expect(() => checker.changed(holding(2, batch('v')))).not.toThrow();
     expect(() => checker.changed(holding(3, batch('w')))).toThrow('committed-records');
     expect(() => checker.changed(holding(4, batch('v', 2)))).toThrow('epoch 2');
   });
 
-  it('finds a new leader that lacks what was committed', () => {
-    const checker = new CommittedRecords(new World(1));
+  it('fails when a new leader lacks a committed record', () => {
+    const checker = new CommittedRecordsChecker(new World(1));
     checker.changed(holding(1, batch('v')));
     const late = change(seen(2, { role: leading(), end: 0 }));
     expect(() => checker.changed(late)).toThrow('leader-completeness');

@@ -5,17 +5,14 @@ import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 const place = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
 const options = { deadlineMs: 5_000 };
 
 async function atFollower() {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const { time } = world;
   const addressOf = ({ host }: SimNode) =>
     cluster.addresses.filter((one) => one.startsWith(host)).join();

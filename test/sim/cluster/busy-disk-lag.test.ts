@@ -1,7 +1,7 @@
 /** Lag is asked for when a node is busy: its disk must not keep the answer back. */
 import { expect, it } from 'vitest';
 import { readGroups } from '../../../broker/observability/console/group-pages.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const partitions = 100;
 const widest = 77;
@@ -9,10 +9,7 @@ const limits = { timeoutMs: 3_000 };
 
 /** Broker 2 leads all and reads slowly. Every partition has one record, the widest has two. */
 async function slowReader() {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 120_000);
   const assignment = Array.from({ length: partitions }, () => [2, 3]);
   const config = { 'min.insync.replicas': 1 };

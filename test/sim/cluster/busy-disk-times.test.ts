@@ -1,7 +1,7 @@
 /** Where a time lies is read from the disk, for each partition: on a slow one that takes longer than one call may. */
 import { expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const partitions = 150;
 const since = { timestamp: 1 };
@@ -9,7 +9,7 @@ const from = { topic: 't', from: since };
 
 /** Eight lookups at a time take 7.5 s for all. */
 async function slowReader() {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 120_000);
   await run(client.admin.createTopic({ name: 't', partitions }));
   const records = Array.from({ length: partitions }, (_, partition) => ({

@@ -8,10 +8,10 @@ import { topicNamed } from '../../../proto/metadata/image.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 async function withoutController() {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const { time } = world;
   cluster.node(1)?.kill();
   await time.advance(2_000);
@@ -62,7 +62,7 @@ it.each<[string, UnaryMethod<never, unknown>, unknown]>([
 });
 
 it('a commit that was given up while its topic was asked about does not take back the next', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));

@@ -1,11 +1,11 @@
 /** The time of `close()` runs out, for the coordinator or for a handler. */
 import { expect, it } from 'vitest';
 import type { ConsumerEvent } from '../../../client/consumer/consumer-options.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** A run that has handled the record `a`, committed nothing of it, and has `b` with that handler. */
 async function running(last: () => Promise<void>, closeTimeoutMs = 5_000) {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   for (const value of 'ab') await run(client.producer().send({ topic: 't', value }));

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Producer } from '../../../client/producer/producer.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 type End = (producer: Producer) => Promise<void>;
 
@@ -12,7 +12,7 @@ it.each<[string, End, string[]]>([
   ['a close without time', (one) => one.close({ timeoutMs: 0 }), ['maybe-written', 'not-written']],
 ])('%s across a failover leaves each record with a true outcome', async (_, end, expected) => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
   const producer = client.producer({ acks: 'all' });

@@ -1,14 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { judgeCompacted, type KeyedRecord } from './compacted-audit.ts';
-import { type Fate, Ledger, type SentRecord } from './ledger.ts';
+import { Ledger, type SendOutcome, type SentRecord } from './clients/ledger.ts';
+import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 
 describe('the audit of a compacted log', () => {
   let ledger: Ledger;
 
-  const sent = (number: number, key: string, fate: Fate = 'under-way'): SentRecord => {
+  const sent = (number: number, key: string, fate: SendOutcome = 'in-flight'): SentRecord => {
     const value = `1-${number}`;
-    const one = { value, place: 't/0', key, writer: 1, number, acks: 'all' as const };
-    const record: SentRecord = { ...one, fate, offset: undefined, topicId: undefined };
+    const one = { value, partitionKey: 't/0', key, writer: 1, number, acks: 'all' as const };
+    const record: SentRecord = { ...one, outcome: fate, offset: undefined, topicId: undefined };
     ledger.sent(record);
     return record;
   };
@@ -18,7 +18,7 @@ describe('the audit of a compacted log', () => {
     value: `1-${number}`,
   });
   const judge = (...logs: KeyedRecord[][]): void =>
-    judgeCompacted(
+    auditCompacted(
       't/0',
       logs.map((found, index) => ({ node: index + 1, start: 0, found })),
       ledger,
@@ -39,7 +39,7 @@ describe('the audit of a compacted log', () => {
   it('misses no key below the start of a log, and every one from there on', () => {
     const whole = { node: 2, start: 0, found: [at(2, 3, 'a'), at(3, 4, 'b')] };
     const from = (start: number) => () =>
-      judgeCompacted('t/0', [{ node: 1, start, found: [at(3, 4, 'b')] }, whole], ledger);
+      auditCompacted('t/0', [{ node: 1, start, found: [at(3, 4, 'b')] }, whole], ledger);
     expect(from(3)).not.toThrow();
     expect(from(2)).toThrow('a ends with number 0');
   });
@@ -59,7 +59,7 @@ describe('the audit of a compacted log', () => {
     ['nobody sent', [[at(2, 9, 'a')]]],
     ['nobody sent', [[at(2, 3, 'b')]]],
   ])('%s: a violation', (what, logs) => {
-    if (what === 'order') ledger.promised.length = 0;
+    if (what === 'order') ledger.guaranteed.length = 0;
     expect(() => judge(...logs)).toThrow(what);
   });
 

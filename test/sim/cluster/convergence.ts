@@ -1,23 +1,27 @@
 /**
- * Liveness: a cluster in which everything works again comes to rest within a bounded virtual time. All
- * partitions are led by full in-sync sets, every send is answered, a write goes through everywhere,
- * every replica has everything, readers have read it, and then nothing moves any more.
+ * Liveness checks. Within bounded virtual time after healing, every partition has a leader and a
+ * full ISR, every send completes, new writes succeed, and all replicas and readers catch up.
  */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { encodeRecords } from '../../../proto/metadata/records.ts';
+import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { Violation } from '../world.ts';
-import type { ClusterClients } from './cluster-clients.ts';
+import type { ClusterClients } from './clients/cluster-clients.ts';
 import { isHealthy, type SimCluster } from './sim-cluster.ts';
 
 const convergeMs = 60_000;
-/** What has to hold is looked for this often: it takes a look at everything. */
-const lookEveryMs = 10;
+/** Conditions scan the whole cluster, so they are polled instead of checked after every event. */
+const pollIntervalMs = 10;
 
 /** Reached when a partition waits for an operator. */
 export const halted = 'halted: only suspects are left';
 
 /**
- * `mayHalt`: unflushed writes reached a disk in another order, which cannot be told from damage. So all
- * that is left of a partition may be suspect, and then it waits for an operator. That is known once every
- * node has started again, and those that were without power do so only now.
+ * Waits for the healed cluster to converge, or throws a liveness violation. `mayHalt` says whether
+ * a partition may stay offline with only suspect replicas, for example because reordered unflushed
+ * writes look like corruption. It is a callback because that is only known once all nodes have
+ * restarted.
  */
 export async function converge(
   cluster: SimCluster,
@@ -29,66 +33,72 @@ export async function converge(
   const probing = clients.writers;
   const writers = compacted === undefined ? probing : [...probing, compacted.writer];
   operator.stop();
-  churn?.calm();
+  churn?.settle();
   voters?.stop();
   reshaper?.stop();
-  for (const group of groups) group.calm();
+  for (const group of groups) group.settle();
   await expectWithin(cluster, 'every node serves', () =>
     cluster.nodes.every(
       ({ running, state }) =>
         state === 'up' && running !== undefined && (running.broker?.readiness().length ?? 0) === 0,
     ),
   );
-  // A move that is asked for again and again may begin only now.
-  await expectWithin(cluster, 'the operator has an answer', () => !operator.isActing);
-  await expectWithin(cluster, 'every partition is led by a full in-sync set', () =>
+  // A reassignment request that is being retried may only take effect now.
+  await expectWithin(cluster, 'the last admin request completes', () => !operator.isActing);
+  await expectWithin(cluster, 'every partition has a leader and a full ISR', () =>
     cluster
       .partitions()
-      .every((one) => isHealthy(one.state) || (mayHalt() && cluster.hasHalted(one.state))),
+      .every(
+        (partition) =>
+          isHealthy(partition.state) || (mayHalt() && cluster.hasHalted(partition.state)),
+      ),
   );
-  await expectWithin(cluster, 'every writer has found the cluster', () =>
+  await expectWithin(cluster, 'every writer is connected', () =>
     writers.every((writer) => writer.isConnected),
   );
   for (const writer of writers) writer.stop();
   const hasHalted = (): boolean =>
     cluster.partitions().some(({ state }) => cluster.hasHalted(state));
-  // A round that has only just begun looks the same; once it is decided, all that follows has to hold.
+  // A new election also looks halted. If it completes, the remaining checks apply.
   await expectWithin(
     cluster,
-    'somebody says that a partition waits',
+    'the controller logs that an election is blocked',
     () => !hasHalted() || world.reached.has('round-waiting'),
   );
   if (hasHalted()) {
     world.reach(halted);
-    await expectWithin(cluster, 'what has not halted is level', () => isLevel(cluster));
+    await expectWithin(cluster, 'the replicas of all online partitions catch up', () =>
+      areReplicasCaughtUp(cluster),
+    );
     return;
   }
-  await expectWithin(cluster, 'every send is answered', () =>
-    writers.every((writer) => writer.underWay === 0),
+  await expectWithin(cluster, 'every send completes', () =>
+    writers.every((writer) => writer.inFlight === 0),
   );
-  await expectWithin(cluster, 'a writer holds nothing of what was answered', () =>
+  await expectWithin(cluster, 'every producer buffer is empty', () =>
     writers.every((writer) => writer.bufferedBytes === 0),
   );
   await expectWithin(
     cluster,
-    'the topic that comes and goes stays, and no replica of a deleted one is hosted',
+    'the churned topic settles and no broker hosts a deleted topic',
     () => (churn?.isSettled ?? true) && !hostsDeleted(cluster),
   );
   const probes = probing.map((writer) => writer.probe());
-  const answers = await world.time.complete(Promise.all(probes), convergeMs);
-  if (!answers.every(Boolean)) throw new Violation('liveness', 'a healed cluster refuses a write');
-  await expectWithin(cluster, 'every replica has everything', () => isLevel(cluster));
+  const results = await world.time.complete(Promise.all(probes), convergeMs);
+  if (!results.every(Boolean))
+    throw new Violation('liveness', 'the healed cluster rejected a write');
+  await expectWithin(cluster, 'every replica has everything', () => areReplicasCaughtUp(cluster));
   await expectWithin(cluster, 'every reader has read everything', () =>
-    readers.every((reader) => reader.isLevel),
+    readers.every((reader) => reader.isCaughtUp),
   );
   await expectWithin(cluster, 'every group has handled everything', () =>
-    groups.every((group) => group.isLevel),
+    groups.every((group) => group.isCaughtUp),
   );
   for (const group of groups) await world.time.complete(group.auditCommits(), convergeMs);
 }
 
-/** All replicas of what has not halted have stored and committed all that their leader has. */
-function isLevel(cluster: SimCluster): boolean {
+/** Whether all replicas of online partitions have stored and committed their leader's whole log. */
+function areReplicasCaughtUp(cluster: SimCluster): boolean {
   return cluster
     .partitions()
     .filter(({ state }) => !cluster.hasHalted(state))
@@ -117,13 +127,80 @@ function hostsDeleted({ brokers, image }: SimCluster): boolean {
 
 async function expectWithin(
   { world }: SimCluster,
-  what: string,
+  expectation: string,
   holds: () => boolean,
 ): Promise<void> {
   const deadlineMs = world.time.now() + convergeMs;
   while (!holds()) {
     if (world.time.now() > deadlineMs)
-      throw new Violation('liveness', `not within ${convergeMs} virtual ms: ${what}`);
-    await world.time.advance(lookEveryMs);
+      throw new Violation('liveness', `not within ${convergeMs} virtual ms: ${expectation}`);
+    await world.time.advance(pollIntervalMs);
   }
+}
+
+const quietWindowMs = 3_000;
+/**
+ * Allowed growth of the event queue in a quiet window: a few times the number of periodic timers.
+ */
+const maxQueueGrowth = 1_000;
+const maxWindows = 20;
+
+/**
+ * Checks that elections and ISR changes stop (L10), that an idle cluster leaks no timers (S23), and
+ * that nodes at the same revision have the same metadata image (S21).
+ */
+export async function expectStable(cluster: SimCluster): Promise<void> {
+  const { world } = cluster;
+  let last = leadershipSummary(cluster);
+  let scheduled = world.time.pendingCount;
+  for (let left = maxWindows; ; left--) {
+    await world.time.advance(quietWindowMs);
+    const current = leadershipSummary(cluster);
+    const grown = world.time.pendingCount - scheduled;
+    scheduled = world.time.pendingCount;
+    if (current === last) {
+      if (grown > maxQueueGrowth)
+        throw new Violation('bounds', `${grown} more events are scheduled`);
+      break;
+    }
+    if (left === 0) throw new Violation('stability', `leaders or ISRs keep changing: ${current}`);
+    last = current;
+  }
+  world.reach('stable');
+  expectSameImages(cluster);
+}
+
+function leadershipSummary(cluster: SimCluster): string {
+  const partitions = cluster
+    .partitions()
+    .map(({ topic, state: { partition, leader, leaderEpoch, isr } }) =>
+      [`${topic.name}/${partition}`, leader, leaderEpoch, isr.join()].join(' '),
+    );
+  const terms = cluster.nodes.map(({ running }) => running?.controller?.quorum.state.hard.term);
+  return [...partitions.sort(), `terms ${terms.join()}`].join('; ');
+}
+
+function expectSameImages(cluster: SimCluster): void {
+  const texts = new Map<number, string>();
+  for (const { id, running } of cluster.nodes) {
+    for (const image of [running?.controller?.image, running?.broker?.image]) {
+      if (image === undefined) continue;
+      const text = serializeImage(image);
+      const known = texts.get(image.revision);
+      texts.set(image.revision, text);
+      if (known !== undefined && known !== text)
+        throw new Violation(
+          'images-agree',
+          `node ${id} has a different image at ${image.revision}`,
+        );
+    }
+  }
+}
+
+/** Serializes an image in a canonical order. */
+function serializeImage(image: MetadataImage): string {
+  const records = Array.from(snapshotRecords(image), (record) =>
+    Buffer.from(encodeRecords([record])).toString('hex'),
+  );
+  return records.sort().join('\n');
 }

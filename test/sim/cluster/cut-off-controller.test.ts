@@ -1,11 +1,11 @@
 /** An active controller that the other voters reach, and brokers do not (rule B4.19). */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Brokers 1 to 3 hold one record, and these of them are then cut off from the active one of controllers 4 to 6. */
 async function cutOff(...brokers: number[]) {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['broker', 'broker', 'broker', 'controller', 'controller', 'controller'],
     3_000,
   );
@@ -29,7 +29,7 @@ it.each([[[1, 2, 3]], [[1, 2]]])('hands over once where %j do not reach it', asy
   await time.advance(2_000);
   expect(await write()).toMatchObject({ offset: 1n });
   await time.advance(40_000);
-  expect(cluster.isWhole).toBe(true);
+  expect(cluster.isFullyReplicated).toBe(true);
   expect(await handOvers()).toMatchObject([
     { subject: `controller ${former}`, evidence: { brokers: brokers.join(',') } },
   ]);

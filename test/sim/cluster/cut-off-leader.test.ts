@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { valuesOf } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Broker 2 leads, has taken one record at the level, and is then cut off from 3 and 4. */
 async function cutOff(acks: Acks) {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );
@@ -62,7 +62,7 @@ it('passes the lead on once where no broker reaches another', async () => {
 /** Broker 1 leads five replicas with a minimum of three, and these are cut off from 3, 4 and 5. */
 async function ofFive(...parted: number[]) {
   const brokers = Array<'broker'>(5).fill('broker');
-  const { world, cluster, client } = await runningCluster([...brokers, 'controller'], 2_000);
+  const { world, cluster, client } = await startCluster([...brokers, 'controller'], 2_000);
   const { time, network } = world;
   const topic = { name: 't', assignment: [[1, 2, 3, 4, 5]], config: { 'min.insync.replicas': 3 } };
   await time.complete(client.admin.createTopic(topic), 30_000);

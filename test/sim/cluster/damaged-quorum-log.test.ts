@@ -1,11 +1,11 @@
 /** A controller with a bad row in its quorum log neither votes nor leads (rule B4.12): whoever waits for it is told why. */
 import { expect, it } from 'vitest';
 import { entryKey, quorumTables } from '../../../controller/raft/store-rows.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('a controller says that its quorum log is damaged, at each start until it is filled again', async () => {
-  const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
+  const { world, cluster } = createCluster(['controller', 'controller', 'controller']);
   const { time, reached } = world;
   const [damaged, second, third] = cluster.nodes as [SimNode, SimNode, SimNode];
   const told = () => [reached.get('quorum-damaged') ?? 0, reached.get('quorum-log-repaired') ?? 0];

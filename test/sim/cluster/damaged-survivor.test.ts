@@ -1,15 +1,12 @@
 /** A replica that has found bad bytes in its log, and whose partition has lost all others before it was filled again. */
 import { expect, it } from 'vitest';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const records = 5;
 
 it('it leads nothing by itself, and an operator may have it lead with what it has', async () => {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    3_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 3_000);
   const { time } = world;
   const producer = client.producer({ acks: 'all' });
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);

@@ -5,14 +5,14 @@ import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const options = { group: 'g', topics: ['t'], instance: 'i', from: 'earliest' } as const;
 
 /** What it knows of the group is a static member that has been closed. */
 async function withDeposed() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));

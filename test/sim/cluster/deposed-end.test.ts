@@ -3,12 +3,12 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { valuesOf } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Such a leader has the first of four records, and a client reaches no other broker for another half second. */
 async function withDeposedLeader() {
   const roles = ['controller', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   const open = (host: string) =>
     run(openClient(cluster.clientRuntime(`c-${host}`), { brokers: [`${host}:9092`] }));

@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 async function withTopic(replicas: readonly number[]) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 40_000);
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
   const clientRuntime = () => cluster.clientRuntime('operator');

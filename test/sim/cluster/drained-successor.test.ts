@@ -1,13 +1,13 @@
 /** A leader stops in order, and the only other replica in sync is one that is to lead nothing. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it.each(['drain', 'remove'] as const)(
   'what it has acknowledged alone is kept, where the other is under a %s',
   async (intent) => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time, network } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 5_000);
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }));
@@ -31,7 +31,7 @@ it.each([[[4]], [[3, 4]]])(
   'one that is too slow to take over is not asked until the time of the stop is up; drained: %j',
   async (drained) => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 5_000);
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));

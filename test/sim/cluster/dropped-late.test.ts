@@ -1,6 +1,6 @@
 /** A move that cannot drop a replica, since too few of those that stay are in sync: that one is still needed. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it.each([
   { acks: 'all', minimum: '2', target: [2, 3], down: [3] },
@@ -9,7 +9,7 @@ it.each([
 ] as const)(
   'on the way to $target it goes on counting for $acks, also after a restart',
   async ({ acks, minimum, target, down }) => {
-    const { world, cluster, client } = await runningCluster(
+    const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker', 'broker'],
       2_000,
     );

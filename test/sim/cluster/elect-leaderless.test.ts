@@ -4,11 +4,11 @@ import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.
 import { sleep } from '../../../client/waiting.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 async function threeBrokers() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
   let commands = 0;

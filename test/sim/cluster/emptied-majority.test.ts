@@ -1,9 +1,9 @@
 /** A quorum most of whose voters come back with empty disks: nobody forms or leads a cluster any more. */
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('leaves the survivor waiting for a controller, and does not let it doubt its version', async () => {
-  const { world, cluster } = calmCluster([
+  const { world, cluster } = createCluster([
     'broker,controller',
     'broker,controller',
     'broker,controller',

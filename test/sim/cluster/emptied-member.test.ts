@@ -1,16 +1,13 @@
 /** A compacted log is emptied to be copied anew: never that of a replica which an election would believe. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const records = 20;
 
 /** A controller and two brokers, both with all records of a topic that the first one leads. */
 async function written(config: Readonly<Record<string, string>>) {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const { time, network } = world;
   const { admin } = client;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);

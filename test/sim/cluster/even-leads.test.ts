@@ -1,6 +1,6 @@
 /** Who is preferred as leader stays, so it must not depend on who happened to be there. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf, runningCluster } from './calm-cluster.ts';
+import { connectClient, createCluster, startCluster } from '../scenarios/setup.ts';
 
 const roles = ['controller', 'broker', 'broker', 'broker'] as const;
 
@@ -9,7 +9,7 @@ function timesEach(nodes: readonly unknown[]): number[] {
 }
 
 it('topics that are made just after a restart do not all prefer the broker that leads nothing yet', async () => {
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const create = (name: string, partitions: number) =>
     world.time.complete(client.admin.createTopic({ name, partitions }), 10_000);
   await create('old', 12);
@@ -22,9 +22,9 @@ it('topics that are made just after a restart do not all prefer the broker that 
 it.each([0, 3_000])(
   'groups that began on one broker get coordinators on those that come %i ms apart',
   async (apartMs) => {
-    const { world, cluster } = calmCluster(roles);
+    const { world, cluster } = createCluster(roles);
     for (const node of cluster.nodes.slice(0, 2)) node.start();
-    const client = await world.time.complete(clientOf(cluster), 30_000);
+    const client = await world.time.complete(connectClient(cluster), 30_000);
     await world.time.complete(Promise.allSettled([client.groups.describe('g')]), 30_000);
     cluster.node(3)?.start();
     await world.time.advance(apartMs);

@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('gives up no node that was not named', async () => {
   const roles = ['broker,controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
   for (const id of [4, 3, 2]) {

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a producer connects to the successor while the lead moves, and only once', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

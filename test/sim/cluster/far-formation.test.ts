@@ -1,12 +1,12 @@
 /** Empty nodes whose round trip is almost too long for a link to be made. */
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it.each([
   ['join a cluster', 'broker'],
   ['form a cluster', 'broker,controller'],
 ] as const)('far nodes %s', async (_, role) => {
-  const { world, cluster } = calmCluster(['broker,controller', role], undefined, {
+  const { world, cluster } = createCluster(['broker,controller', role], undefined, {
     sessionMs: 20_000,
     heartbeatMs: 1_000,
     electionMs: 8_000,

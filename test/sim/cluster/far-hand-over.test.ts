@@ -1,16 +1,16 @@
 /** A planned move between nodes that are far apart, under writes that never pause. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 it('ends with the successor as the leader, though the round opens after more than a second', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker'], undefined, {
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker'], undefined, {
     sessionMs: 10_000,
     heartbeatMs: 1_000,
   });
   const { time, network } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   // The second partition is for the link that the leader would have to dial first.
   const assignment = [
     [2, 3],

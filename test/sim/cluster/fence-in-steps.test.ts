@@ -1,17 +1,17 @@
 /** A broker that is fenced in several steps while it runs, and answers the rounds that those open. */
 import { expect, it } from 'vitest';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Broker 2 has more partitions for itself than one step takes. */
 async function holdingAlone() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { partitionsAtOnce: 2 });
+  const { world, cluster } = createCluster(roles, undefined, { partitionsAtOnce: 2 });
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const assignment = Array.from({ length: 5 }, () => [2]);
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   await time.advance(1_000);

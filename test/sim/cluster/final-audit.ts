@@ -1,125 +1,130 @@
 /**
- * The end of a run: reads every replica whole and compares it with the others and with what clients
- * were told. Acknowledged within a promise: there, once, where the receipt says, in the order in which
- * its writer sent it. Definitely not written: not there.
+ * The final audit reads every replica in full and compares it with the others and with the clients'
+ * ledgers. Each guaranteed record must appear once, at its acknowledged offset and in send order.
+ * Records reported as not written must be absent.
  */
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
-import { FoundInLog, type KeptBesideLog } from '../checkers/log-agrees.ts';
+import { type DerivedState, DerivedStateChecker } from '../checkers/derived-state.ts';
 import { Violation } from '../world.ts';
-import type { ClusterClients } from './cluster-clients.ts';
-import { judgeCompacted, type KeyedRecord } from './compacted-audit.ts';
-import { type Ledger, mayBeAt, type SentRecord } from './ledger.ts';
+import type { ClusterClients } from './clients/cluster-clients.ts';
+import { type Ledger, mayBeAt, type SentRecord } from './clients/ledger.ts';
+import type { SeenRecords } from './clients/reader.ts';
+import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 import type { SimCluster } from './sim-cluster.ts';
-import type { SeenRecords } from './sim-reader.ts';
 
 const readMs = 20_000;
 
-/** All that one replica holds. */
+/** The contents of one replica. */
 interface ReadLog {
   readonly node: number;
   readonly found: readonly KeyedRecord[];
-  /** Records below are deleted there. */
+  /** Log start offset. */
   readonly start: number;
 }
 
 /** Throws the first difference that it finds. */
 export async function auditReplicas(cluster: SimCluster, clients: ClusterClients): Promise<void> {
   const { seen } = clients;
-  // Then writers still write what has not halted.
+  // If any partition is halted, writes to the others may still be in flight.
   const isHalted = cluster.partitions().some(({ state }) => cluster.hasHalted(state));
   for (const { topic, state } of cluster.partitions()) {
     if (topic.isInternal) continue;
-    const told = clients.told(topic);
-    if (told === undefined && !isHalted)
-      throw new Violation('audit', `nobody made the ${topic.name} that is there`);
-    if (told === undefined) continue;
-    const { ledger } = told;
-    const place = `${told.name}/${state.partition}`;
+    const sent = clients.ledgerFor(topic);
+    if (sent === undefined && !isHalted)
+      throw new Violation('audit', `topic ${topic.name} has an ID that no client created`);
+    if (sent === undefined) continue;
+    const { ledger } = sent;
+    const partitionKey = `${sent.name}/${state.partition}`;
     const lostFrom = (epoch: number): number =>
       clients.losses.lostFrom(`${topic.topicId}/${state.partition}`, epoch);
-    ledger.forgive(place, lostFrom);
+    ledger.excuseLosses(partitionKey, lostFrom);
     const logs: ReadLog[] = [];
     for (const node of state.replicas) {
       const driver = cluster.replica(node, topic.topicId, state.partition);
-      if (driver === undefined) throw new Violation('audit', `node ${node} has no ${place}`);
-      // The replica is told of a deletion once that is durable, which a slow disk takes its time for.
-      const isTold = (): boolean => driver.state.log.start === driver.log.startOffset;
-      await cluster.world.time.runUntil(isTold, readMs);
-      const beside = new FoundInLog();
+      if (driver === undefined) throw new Violation('audit', `node ${node} has no ${partitionKey}`);
+      // The replica's state reflects a deletion only once it is durable, which takes time on a slow
+      // disk.
+      const isStartApplied = (): boolean => driver.state.log.start === driver.log.startOffset;
+      await cluster.world.time.runUntil(isStartApplied, readMs);
+      const derived = new DerivedStateChecker();
       const found = await cluster.world.time.complete(
-        recordsOf(
+        readRecords(
           driver,
           cluster.hasHalted(state) ? driver.log.endOffset : driver.highWatermark,
-          beside,
+          derived,
         ),
         readMs,
       );
       logs.push({ node, found, start: driver.log.startOffset });
       if (!isHalted && !topic.settings.compacts)
-        beside.expectSame(`node ${node} ${place}`, keptBeside(driver), driver.log.startOffset);
+        derived.expectSame(
+          `node ${node} ${partitionKey}`,
+          derivedState(driver),
+          driver.log.startOffset,
+        );
     }
     if (cluster.hasHalted(state)) {
-      if (!cluster.swarm.isOverBudget) judgeHalted(place, logs, ledger);
+      if (!cluster.swarm.isOverBudget) auditHalted(partitionKey, logs, ledger);
       continue;
     }
     if (topic.settings.compacts) {
-      judgeCompacted(place, logs, ledger);
+      auditCompacted(partitionKey, logs, ledger);
       continue;
     }
     for (const log of logs) {
-      judge(place, log, ledger);
-      expectSeen(place, log.found, seen, lostFrom);
+      auditLog(partitionKey, log, ledger);
+      expectSeen(partitionKey, log.found, seen, lostFrom);
     }
-    if (!isHalted) expectEqual(place, logs);
+    if (!isHalted) expectEqual(partitionKey, logs);
   }
 }
 
-/** Of what no replica has deleted each has the same. */
-function expectEqual(place: string, logs: readonly ReadLog[]): void {
+/** Checks that replicas are identical above the highest log start offset. */
+function expectEqual(partitionKey: string, logs: readonly ReadLog[]): void {
   const from = Math.max(...logs.map(({ start }) => start));
   const shared = logs.map(({ found }) => found.filter(({ offset: at }) => at >= from));
   const counts = shared.map(({ length }) => length);
   if (new Set(shared.map((found) => JSON.stringify(found))).size > 1)
     throw new Violation(
       'replicas-agree',
-      `${place}: from ${from} on they differ, with ${counts.join(', ')} records`,
+      `${partitionKey}: replicas differ above offset ${from}, holding ${counts.join(', ')} records`,
     );
 }
 
-function keptBeside({ log, state }: PartitionDriver): KeptBesideLog {
-  return { history: state.log.history, judgeProducer: (header) => log.checkSequence(header) };
+function derivedState({ log, state }: PartitionDriver): DerivedState {
+  return { history: state.log.history, checkSequence: (header) => log.checkSequence(header) };
 }
 
-async function recordsOf(
+async function readRecords(
   driver: PartitionDriver,
   below: PartitionDriver['highWatermark'],
-  beside: FoundInLog,
+  derived: DerivedStateChecker,
 ): Promise<readonly KeyedRecord[]> {
   const found: KeyedRecord[] = [];
   for (let at = driver.log.startOffset; at < below; ) {
     const batches = await driver.log.read(at, { maxBytes: 4_000_000, below });
     const before = at;
-    for (const bytes of batches) at = takeBatches(bytes, found, beside);
+    for (const bytes of batches) at = decodeBatches(bytes, found, derived);
     if (at === before) throw new Violation('audit', `nothing can be read at ${at}`);
   }
   return found;
 }
 
 /** Returns the offset after the last record. */
-function takeBatches(
+function decodeBatches(
   bytes: Buffer,
   found: KeyedRecord[],
-  beside: FoundInLog,
+  derived: DerivedStateChecker,
 ): ReturnType<typeof offset> {
   let end = offset(0);
   for (let at = 0; at < bytes.length; ) {
     const header = readBatchHeader(bytes, at);
     if (header.kind !== 'batch') throw new Violation('audit', `a log holds ${header.kind}`);
-    beside.take(header);
+    derived.add(header);
     const cursor = openBatch(bytes, header);
     if (!(cursor instanceof RecordCursor))
       throw new Violation('audit', `a log holds a damaged batch at ${header.baseOffset}`);
@@ -135,70 +140,85 @@ function takeBatches(
   return end;
 }
 
-function judge(place: string, { node, found, start }: ReadLog, ledger: Ledger): void {
-  const where = `node ${node} ${place}`;
+function auditLog(partitionKey: string, { node, found, start }: ReadLog, ledger: Ledger): void {
+  const where = `node ${node} ${partitionKey}`;
   const seen = new Map<string, number>();
-  const promised = new Set(ledger.promised);
+  const guaranteed = new Set(ledger.guaranteed);
   const lastOf = new Map<number, SentRecord>();
   for (const { offset: at, value } of found) {
     const record = ledger.records.get(value);
-    if (record === undefined || !mayBeAt(record, place))
-      throw new Violation('no-strangers', `${where} has ${name(value)}, which nobody sent there`);
+    if (record === undefined || !mayBeAt(record, partitionKey))
+      throw new Violation(
+        'no-phantom-records',
+        `${where} has ${recordId(value)}, which was never sent to this partition`,
+      );
     if (seen.has(value))
       throw new Violation(
         'no-duplicates',
-        `${where} has ${name(value)} at ${seen.get(value)} and ${at}`,
+        `${where} has ${recordId(value)} at ${seen.get(value)} and ${at}`,
       );
     seen.set(value, at);
-    if (record.fate === 'not-written')
-      throw new Violation('not-written', `${where} has ${name(value)}, which was refused`);
-    if (record.fate !== 'acknowledged') continue;
-    if (promised.has(record) && record.offset !== at)
-      throw new Violation('receipt', `${where}: ${name(value)} at ${at}, not at ${record.offset}`);
-    // Without a sequence a record may pass those that are sent again.
+    if (record.outcome === 'not-written')
+      throw new Violation('not-written', `${where} has ${recordId(value)}, which was rejected`);
+    if (record.outcome !== 'acknowledged') continue;
+    if (guaranteed.has(record) && record.offset !== at)
+      throw new Violation(
+        'receipt',
+        `${where}: ${recordId(value)} at ${at}, not at ${record.offset}`,
+      );
+    // `acks=none` records have no sequence number and may overtake retries.
     if (record.acks === 'none') continue;
     const last = lastOf.get(record.writer);
     if (last !== undefined && last.number > record.number)
-      throw new Violation('order', `${where}: ${name(value)} after ${name(last.value)}`);
+      throw new Violation('order', `${where}: ${recordId(value)} after ${recordId(last.value)}`);
     lastOf.set(record.writer, record);
   }
-  for (const record of ledger.promised) {
-    if (record.place !== place || seen.has(record.value)) continue;
+  for (const record of ledger.guaranteed) {
+    if (record.partitionKey !== partitionKey || seen.has(record.value)) continue;
     if ((record.offset ?? start) < start) continue;
-    const what = `${name(record.value)} at ${record.offset}, acknowledged at ${record.acks}`;
+    const what = `${recordId(record.value)} at ${record.offset}, acknowledged at ${record.acks}`;
     throw new Violation('acknowledged-is-kept', `${where} lacks ${what}`);
   }
 }
 
-/** S16: what was read once is there for ever. */
+/** Checks that every record a reader saw is still in the log (S16). */
 function expectSeen(
-  place: string,
+  partitionKey: string,
   found: readonly KeyedRecord[],
   seen: SeenRecords,
   lostFrom: (epoch: number) => number,
 ): void {
   const values = new Map(found.map((record) => [record.offset, record.value]));
-  for (const [at, { value, epoch }] of seen.values.get(place) ?? [])
+  for (const [at, { value, epoch }] of seen.values.get(partitionKey) ?? [])
     if (values.get(at) !== value && at < lostFrom(epoch))
-      throw new Violation('reads-are-kept', `${place}: ${name(value)} was read at ${at}`);
+      throw new Violation(
+        'reads-are-kept',
+        `${partitionKey}: ${recordId(value)} was read at ${at}`,
+      );
 }
 
-/** A partition that waits for an operator: somebody still has each record, or where keys are compacted a later one. */
-function judgeHalted(place: string, logs: readonly ReadLog[], ledger: Ledger): void {
+/**
+ * Checks that some replica of a halted partition has each guaranteed record, or a later one with
+ * its key.
+ */
+function auditHalted(partitionKey: string, logs: readonly ReadLog[], ledger: Ledger): void {
   const deletedBelow = Math.max(...logs.map(({ start }) => start));
   const seen = new Set(logs.flatMap(({ found }) => found.map(({ value }) => value)));
   const lastOf = new Map<string, number>();
   for (const { key, offset } of logs.flatMap(({ found }) => found))
     if (key !== undefined) lastOf.set(key, Math.max(offset, lastOf.get(key) ?? offset));
-  for (const record of ledger.promised) {
-    if (record.place !== place || seen.has(record.value)) continue;
+  for (const record of ledger.guaranteed) {
+    if (record.partitionKey !== partitionKey || seen.has(record.value)) continue;
     if ((record.offset ?? deletedBelow) < deletedBelow) continue;
     const last = lastOf.get(record.key ?? '');
     if (last === undefined || last < (record.offset ?? 0))
-      throw new Violation('halted-keeps', `nobody has ${name(record.value)} of ${place}`);
+      throw new Violation(
+        'halted-keeps',
+        `no replica of ${partitionKey} has ${recordId(record.value)}`,
+      );
   }
 }
 
-function name(value: string): string {
+function recordId(value: string): string {
   return value.split(' ', 1)[0] ?? '';
 }

@@ -1,14 +1,14 @@
 /** A client lives on while the quorum forgets what had been done to its topic. */
 import { expect, it } from 'vitest';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { runningCluster } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 /** Node 4 has the only partition, with one record. Controller 1 hears nothing from here on, and is all that `recover` leaves. */
 async function writing() {
   const roles = ['controller', 'controller', 'controller', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const { world, cluster, client } = await startCluster(roles, 3_000);
   const { time } = world;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 200_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[4]] }));
@@ -27,7 +27,7 @@ async function writing() {
   await time.advance(2_000);
   const recover = async () => {
     for (const node of others) node.loseDisk();
-    await run(goOnWith(cluster, survivor));
+    await run(recoverQuorumFrom(cluster, survivor));
     for (const node of [survivor, ...cluster.brokers]) node.start();
     await time.advance(10_000);
   };

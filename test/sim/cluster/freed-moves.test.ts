@@ -1,13 +1,13 @@
 /** A move that an operator frees goes on at once, and not with the next balance. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const partition = { topic: 't', partition: 0 };
 
 /** Brokers 2 to 4, long before their first balance, and a partition that has a record. */
 async function clusterWith(replicas: readonly number[], config = {}) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 5_000);
   await run(client.admin.createTopic({ name: 't', assignment: [replicas], config }));

@@ -1,7 +1,7 @@
 /** Replicas hold the same records, so their disks fill together: reading and deleting have to go on. */
 import { expect, it } from 'vitest';
 import { valuesOf } from '../../client/support/records.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 const reserveBytes = 8 * 1024 * 1024;
@@ -9,11 +9,11 @@ const reserveBytes = 8 * 1024 * 1024;
 /** Broker 2 leads, and has a record that 3 and 4 had no room for. */
 async function withFullFollowers() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { bounds: { reserveBytes } });
+  const { world, cluster } = createCluster(roles, undefined, { bounds: { reserveBytes } });
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
   const producer = client.producer({ acks: 'semi-sync', deliveryTimeoutMs: 3_000 });
   const write = (value: string) => time.complete(producer.send({ topic: 't', value }), 8_000);

@@ -1,18 +1,18 @@
 /** A broker whose disk is full stays in sync where nothing is written. As the leader it would refuse every write. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 const reserveBytes = 8 * 1024 * 1024;
 
 /** Of the brokers 2 to 6 the first three have a partition. */
 async function withFull(...full: readonly number[]) {
   const roles = ['controller', 'broker', 'broker', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { bounds: { reserveBytes } });
+  const { world, cluster } = createCluster(roles, undefined, { bounds: { reserveBytes } });
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await run(clientOf(cluster));
+  const client = await run(connectClient(cluster));
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
   const write = () => run(client.producer().send({ topic: 't', value: 'v' }));
   await write();

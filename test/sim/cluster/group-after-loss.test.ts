@@ -1,12 +1,12 @@
 /** An operator goes on with a replica of the log of groups that is behind. */
 import { expect, it } from 'vitest';
 import { nextRecord } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** A static member was started again while the survivor was down; it runs, and the other brokers are lost. */
 async function behindOnMember() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   const [survivor, ...lost] = cluster.brokers;

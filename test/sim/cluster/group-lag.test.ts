@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('is not taken from a replica that has fallen behind', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const describe = async () => {
     await client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3 });
     await client.groups.reset('g', { topic: 't', to: 'earliest' });
@@ -28,7 +28,7 @@ it('is not taken from a replica that has fallen behind', async () => {
 });
 
 it('in milliseconds counts from when a deleted key was written, not from when its mark may go', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const describe = async () => {
     const config = {
       'cleanup.policy': 'compact',

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { World } from '../world.ts';
-import { goOnWith } from './lost-quorum.ts';
 import { SimNode } from './sim-node.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 it.each([
   ['from a log that tells it all', false],
@@ -33,7 +33,7 @@ it.each([
     await time.advance(5_000);
     if (hasSnapshot) {
       first.kill();
-      await time.complete(goOnWith({ world }, first), 30_000);
+      await time.complete(recoverQuorumFrom({ world }, first), 30_000);
       first.start();
     }
     for (const node of others) node.start();

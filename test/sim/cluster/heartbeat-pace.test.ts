@@ -1,6 +1,6 @@
 /** `heartbeat-ms` and `session-ms` hold down to the least values that they may have. */
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it.each([
@@ -9,7 +9,7 @@ it.each([
 ])(
   'with sessions of $sessionMs ms and heartbeat-ms $heartbeatMs the lease is renewed $renewals times a second',
   async ({ renewals, ...patience }) => {
-    const { world, cluster } = calmCluster(['controller', 'broker'], undefined, patience);
+    const { world, cluster } = createCluster(['controller', 'broker'], undefined, patience);
     const [broker] = cluster.brokers as [SimNode];
     for (const node of cluster.nodes) node.start();
     await world.time.advance(2_000);

@@ -8,10 +8,10 @@ import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { nextRecord } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('the member keeps its partitions meanwhile, and the commit is done once they are back', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );
@@ -35,7 +35,7 @@ it('the member keeps its partitions meanwhile, and the commit is done once they 
 });
 
 it('it is not called unwritten by a coordinator that stops meanwhile', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

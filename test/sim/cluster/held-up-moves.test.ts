@@ -8,15 +8,15 @@ import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remov
 import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 /** A controller, and brokers 2 to 4 with a partition that has a record. */
 async function clusterWith(replicas: readonly number[]) {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker', 'broker']);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 40_000);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
-  const client = await run(clientOf(cluster));
+  const client = await run(connectClient(cluster));
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
   await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
   let commands = 0;
@@ -160,7 +160,7 @@ it('a spread begins no more moves to a disk that it knows to be full', async () 
   const { cluster, admin, run, type } = await clusterWith([2, 3]);
   const assignment = Array.from({ length: 5 }, () => [2, 3]);
   await run(admin.createTopic({ name: 'u', assignment }));
-  const producer = (await run(clientOf(cluster))).producer();
+  const producer = (await run(connectClient(cluster))).producer();
   for (const partition of assignment.keys())
     await run(producer.send({ topic: 'u', partition, value: 'v' }));
   const { disk } = cluster.node(4) ?? {};

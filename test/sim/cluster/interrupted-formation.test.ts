@@ -1,9 +1,9 @@
 /** A first start that ended before there was a cluster, and a node that comes back without its directory. */
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('ends in a cluster of the nodes that are there now', async () => {
-  const { world, cluster } = calmCluster(['broker,controller', 'broker,controller']);
+  const { world, cluster } = createCluster(['broker,controller', 'broker,controller']);
   const { time } = world;
   const [proposer, emptied] = cluster.nodes;
   if (proposer === undefined || emptied === undefined) throw new Error('there are two nodes');

@@ -1,16 +1,16 @@
 /** A move whose rate is below that at which the partition is written, and whose stream is opened again and again. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster, clientOf, writeSteadily } from './calm-cluster.ts';
+import { connectClient, createCluster, writeSteadily } from '../scenarios/setup.ts';
 
 it.each(['link', 'leader'])('ends although it loses its %s every few seconds', async (lost) => {
   const settings = { 'reassignment-bytes-per-second': '100000' };
   const roles = ['broker,controller', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { settings });
+  const { world, cluster } = createCluster(roles, undefined, { settings });
   const { time, network } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[1, 2]] }), 30_000);
   writeSteadily(world, client, 't', 200);
   await time.advance(4_000);

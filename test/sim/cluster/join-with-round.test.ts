@@ -1,12 +1,9 @@
 /** At a slow controller, a follower's place in the in-sync set and the death of its leader become one change. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a replica that was suspect, and hears only in the round that it has caught up, is elected', async () => {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    3_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 3_000);
   const { time, network } = world;
   const [controller, leader, follower] = cluster.nodes;
   if (controller === undefined || leader === undefined || follower === undefined)

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const plain = {
   ...adminService.createTopic.request.decode(Buffer.alloc(0)),
@@ -20,7 +20,7 @@ it.each([
   ['bytes', long, 40],
   ['messages in a list', listed, 10],
 ])('changes of many %s are refused beyond a bound, and small ones not', async (_, large, count) => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 3_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 3_000);
   const { time } = world;
   const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
   const ask = (request: typeof plain): Promise<string> =>

@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** `first` loses its connection to the broker that is held up; `next` is asked for once it has its answer. */
 async function overtaken(first: Change, next: Change) {
-  const { world, cluster } = await runningCluster(['broker', 'broker', 'controller'], 3_000);
+  const { world, cluster } = await startCluster(['broker', 'broker', 'controller'], 3_000);
   const { time, network } = world;
   const brokers = cluster.addresses.slice(0, 1);
   const client = await time.complete(openClient(cluster.clientRuntime('near'), { brokers }), 500);

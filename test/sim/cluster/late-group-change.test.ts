@@ -5,7 +5,7 @@ import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { nextRecord } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 type Change = (groups: Client['groups']) => Promise<unknown>;
 
@@ -17,7 +17,7 @@ const remove: Change = (groups) => groups.delete('g');
 
 /** The first change of a group that `operator` sends is with a proxy when its connection breaks, until `arrived`. */
 async function behindProxy() {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   for (const value of 'abc') await run(client.producer().send({ topic: 't', value }));

@@ -2,18 +2,22 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 it('opens no round: what the leader has acknowledged alone in between stays', async () => {
-  const { world, cluster } = calmCluster(['broker', 'broker', 'broker', 'controller'], undefined, {
-    sessionMs: 10_000,
-    heartbeatMs: 1_000,
-  });
+  const { world, cluster } = createCluster(
+    ['broker', 'broker', 'broker', 'controller'],
+    undefined,
+    {
+      sessionMs: 10_000,
+      heartbeatMs: 1_000,
+    },
+  );
   const { time, network } = world;
   const [leader, successor, controller] = [nodeId(2), nodeId(3), nodeId(4)];
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const assignment = [[leader, successor]];
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   // This one knows no more than the leader does.

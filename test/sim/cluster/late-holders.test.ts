@@ -1,18 +1,18 @@
 /** Broker 2 hands over to 3, and 4, which lacks the last record, is the first to answer the round. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 const first = { topic: 't', partition: 0 };
 
 async function withLateHolders(lateMs: number) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { sessionMs: 5_000 });
+  const { world, cluster } = createCluster(roles, undefined, { sessionMs: 5_000 });
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 20_000);
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await run(clientOf(cluster));
+  const client = await run(connectClient(cluster));
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
   const producer = client.producer({ acks: 'leader' });
   const send = async () => (await run(producer.send({ topic: 't', value: 'v' }))).offset;

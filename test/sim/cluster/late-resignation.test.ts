@@ -1,10 +1,10 @@
 /** A leader resigns to a controller that was replaced before that leader was elected, and does not know it yet. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 it('it is told again to the next one, and another replica leads', async () => {
-  const { world, cluster } = calmCluster(
+  const { world, cluster } = createCluster(
     ['broker', 'broker', 'controller', 'controller', 'controller'],
     undefined,
     { sessionMs: 3_000, electionMs: 1_000 },
@@ -13,7 +13,7 @@ it('it is told again to the next one, and another replica leads', async () => {
   const [leader, former, standby, next] = [nodeId(1), nodeId(3), nodeId(4), nodeId(5)];
   for (const node of cluster.nodes) node.start();
   await time.advance(1_500);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 1]] }), 30_000);
   await time.advance(100);
   const quorumAt = (node: number) => cluster.node(node)?.running?.controller?.quorum;

@@ -1,7 +1,7 @@
 /** A member in another language ends its side of the stream with its last message, as a generator does. */
 import { expect, it } from 'vitest';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const hello = {
   ...{ group: 'g', member: 'm', instance: '', assignor: '', clientHost: '' },
@@ -10,7 +10,7 @@ const hello = {
 
 it('its stream ends once the leave is committed, and not before', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));

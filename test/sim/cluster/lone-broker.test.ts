@@ -1,10 +1,10 @@
 /** After an outage one broker is back, and no controller. */
 import { expect, it } from 'vitest';
-import { clientOf, runningCluster } from './calm-cluster.ts';
+import { connectClient, startCluster } from '../scenarios/setup.ts';
 
 it('who connects is told that controllers are missing, not that no broker is there', async () => {
-  const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
-  const refusal = () => world.time.complete(clientOf(cluster), 30_000);
+  const { world, cluster } = await startCluster(['controller', 'broker', 'broker'], 2_000);
+  const refusal = () => world.time.complete(connectClient(cluster), 30_000);
   for (const node of cluster.nodes) node.kill();
   await expect(refusal()).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
   cluster.node(2)?.start();

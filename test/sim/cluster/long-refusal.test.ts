@@ -1,10 +1,10 @@
 /** A change whose refusal repeats more of what the client sent than a frame between nodes takes (F21). */
 import { expect, it } from 'vitest';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('is refused, and the controller goes on', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const { time } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
   // Each of these is six characters in JSON.

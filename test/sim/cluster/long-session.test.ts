@@ -1,7 +1,7 @@
 /** A link ends after two seconds of silence. That must not end a session which is to be longer. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 const [controller, broker] = [nodeId(1), nodeId(2)];
 
@@ -9,7 +9,7 @@ it.each([
   ['to', controller, broker],
   ['from', broker, controller],
 ])('a cut of the way %s a broker fences it only once its session is over', async (_, from, to) => {
-  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, {
+  const { world, cluster } = createCluster(['controller', 'broker'], undefined, {
     sessionMs: 10_000,
   });
   const isFenced = () => cluster.image.brokers.get(broker)?.state !== 'active';
@@ -35,7 +35,7 @@ it.each([
   ['to', 1, 2_600],
   ['from', 2_600, 1],
 ])('a sudden delay on the way %s a broker does not fence it', async (_, fromMs, toMs) => {
-  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, {
+  const { world, cluster } = createCluster(['controller', 'broker'], undefined, {
     sessionMs: 10_000,
   });
   const delay = (fromBrokerMs: number, toBrokerMs: number): void => {

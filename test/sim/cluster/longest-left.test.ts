@@ -1,14 +1,11 @@
 /** What is left of a partition that goes on by itself with the longest log (`unclean.recovery=longest`). */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const records = 5;
 
 it('a replica that has led last and lost its files does not win over one that has records', async () => {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    3_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 3_000);
   const { time } = world;
   const producer = client.producer({ acks: 'all' });
   const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };
@@ -39,7 +36,7 @@ it('a replica that has led last and lost its files does not win over one that ha
 });
 
 it('nor does one whose files went while it ran', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     3_000,
   );

@@ -1,13 +1,13 @@
 /** What a power failure takes from the page cache is missed, whatever happens before the broker is known again. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 const records = 20;
 
 /** A controller and two brokers with a topic whose records are in the page caches of both. */
 async function written() {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
   for (const node of cluster.nodes) node.start();
   const write = async (): Promise<void> => {
     const brokers = cluster.addresses;

@@ -1,12 +1,12 @@
 /** A bounded read from a position that is at the end of the log, or behind it, since an unclean election. */
 import { expect, it } from 'vitest';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Of five records in epoch 1 two are left, and the next leader has written so many behind them. */
 async function cutLog(later: number) {
   const roles = ['controller', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const [first, second] = cluster.brokers;
   if (first === undefined || second === undefined) throw new Error('there are two brokers');

@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('is not taken for the voter that it was: nothing that was acknowledged is forgotten', async () => {
-  const { world, cluster } = calmCluster([
+  const { world, cluster } = createCluster([
     'broker,controller',
     'broker,controller',
     'broker,controller',

@@ -1,4 +1,4 @@
-/** What a machine keeps when its processes end, and copies of it, as a snapshot of a virtual machine is. */
+/** A node's persistent storage, which can be copied like a virtual machine snapshot. */
 import { type MemoryDirectory, makeDirectory } from '../../support/runtime/directory-tree.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 import { MemoryFile } from '../../support/runtime/memory-file.ts';
@@ -13,7 +13,7 @@ export function emptyStorage(): MachineStorage {
   return { disk: new MemoryDisk(), storage: new MemoryKeyValueStorage() };
 }
 
-/** Of a machine on which no process runs. */
+/** Copies the storage of a stopped node. */
 export function copyStorage({ disk, storage }: MachineStorage): MachineStorage {
   return { disk: copyDisk(disk), storage: storage.copy() };
 }

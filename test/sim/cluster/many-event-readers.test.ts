@@ -1,10 +1,10 @@
 /** Many ask a controller for its whole flight recorder at once (F36). */
 import { expect, it } from 'vitest';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('long pages of events are made one at a time, and every reader gets its own', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 3_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 3_000);
   const { time } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
   for (let change = 0; change < 30; change++)

@@ -1,11 +1,11 @@
 /** Groups go to other coordinators, which hear of it later than the one that had them. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a list that is asked for meanwhile lacks none of them', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, client } = await runningCluster(roles, 2_000);
+  const { world, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));

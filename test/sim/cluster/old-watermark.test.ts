@@ -1,11 +1,11 @@
 /** All nodes were killed, and too few are back for the watermark to move: the one from the disks is an old one. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Node 2 and node 3 have two acknowledged records below no watermark; node 4 is still away. */
 async function restarted() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   // With the default recovery policy, the election would wait for node 4.
   const config = { 'min.insync.replicas': 3, 'unclean.recovery': 'longest' };

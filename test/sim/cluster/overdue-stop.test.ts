@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it.each([
   ['warns that its time has run out', '1', 1],
   ['that has time enough does not warn', '15000', undefined],
 ])('a broker that stops %s', async (_, shutdownMs, warnings) => {
   const settings = { 'shutdown-ms': shutdownMs };
-  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, { settings });
+  const { world, cluster } = createCluster(['controller', 'broker'], undefined, { settings });
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
   cluster.node(2)?.restart();
@@ -17,7 +17,7 @@ it.each([
 });
 
 it('a broker that stops while no controller runs says that nobody has moved its leaderships', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker']);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
   cluster.node(1)?.kill();

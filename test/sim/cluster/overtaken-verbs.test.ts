@@ -6,13 +6,13 @@ import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remov
 import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const first = { topic: 't', partition: 0 };
 
 async function withTopic(assignment: readonly (readonly number[])[]) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment }));

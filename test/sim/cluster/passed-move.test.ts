@@ -1,14 +1,16 @@
 /** A move whose rate is below that at which the partition is written, and so below that at which retention deletes. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf, writeSteadily } from './calm-cluster.ts';
+import { connectClient, createCluster, writeSteadily } from '../scenarios/setup.ts';
 
 it('ends although retention passes the new replica', async () => {
   const settings = { 'reassignment-bytes-per-second': '200000', 'retention-check-ms': '500' };
-  const { world, cluster } = calmCluster(['broker,controller', 'broker'], undefined, { settings });
+  const { world, cluster } = createCluster(['broker,controller', 'broker'], undefined, {
+    settings,
+  });
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const config = { 'segment.bytes': '500000', 'retention.bytes': '3000000' };
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]], config }), 30_000);
   writeSteadily(world, client, 't', 100);

@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 
 const causes = ['a power loss', 'damage'] as const;
 
 it.each(causes)('after %s it is elected as the eligible replica that it is', async (cause) => {
   const snapshots = { everyBytes: 100, trailingBytes: 0, chunkBytes: 4_096 };
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker'], undefined, {
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker'], undefined, {
     snapshots,
   });
   const { time, network } = world;
@@ -18,7 +18,7 @@ it.each(causes)('after %s it is elected as the eligible replica that it is', asy
   if (!controller || !leader || !late) throw new Error('there are three nodes');
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await run(clientOf(cluster));
+  const client = await run(connectClient(cluster));
   const config = { flush: 'os', 'min.insync.replicas': '2' };
   await run(client.admin.createTopic({ name: 't', assignment: [[leader.id, late.id]], config }));
   await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));

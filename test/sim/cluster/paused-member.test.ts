@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a member keeps its partitions for its whole session, and no longer', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

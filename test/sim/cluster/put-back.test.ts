@@ -1,13 +1,13 @@
 /** A cluster of one node whose backup is put back and recovered, under clients that go on. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import { copyStorage } from './machine-storage.ts';
 import type { SimNode } from './sim-node.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 /** The backup has two records of the five that a reader has read; four others are written after it is put back. */
 async function putBack() {
-  const { world, cluster, client } = await runningCluster(['broker,controller'], 1_000);
+  const { world, cluster, client } = await startCluster(['broker,controller'], 1_000);
   const run = <Result>(work: Promise<Result>) => world.time.complete(work, 60_000);
   const node = cluster.node(1) as SimNode;
   const producer = client.producer();
@@ -24,7 +24,7 @@ async function putBack() {
   const reader = client.reader({ topic: 't', from: 'earliest' })[Symbol.asyncIterator]();
   for (let read = 0; read < 5; read++) await run(reader.next());
   node.loseDisk(backup);
-  await run(goOnWith(cluster, node));
+  await run(recoverQuorumFrom(cluster, node));
   node.start();
   await world.time.advance(3_000);
   // Its first attempt goes into the connection to the machine that is gone, and may have been written.

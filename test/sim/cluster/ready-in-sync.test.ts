@@ -1,16 +1,13 @@
 /** When a broker that was started again says that it is ready. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 const readinessOf = (node: SimNode) => node.running?.broker?.readiness();
 
 /** A topic that node 2 leads and node 3 follows, which is down. */
 async function withDeadFollower() {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const { time, network } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }), 30_000);
   const [leader, follower] = cluster.brokers as [SimNode, SimNode];
@@ -50,7 +47,7 @@ it('also while a partition has no leader: that may be the node which is started 
 
 it('not because a partition is between two leaders, where those in sync elect one', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
   const [first, second, behind] = cluster.brokers as [SimNode, SimNode, SimNode];
@@ -67,7 +64,7 @@ it('not because a partition is between two leaders, where those in sync elect on
 
 it('not without a replica that is to go, while its move has to keep it', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
   const [leader, dead, kept] = cluster.brokers as [SimNode, SimNode, SimNode];

@@ -1,9 +1,5 @@
-/**
- * What is left out of a run, so that a failing seed becomes a short story: faults by their number, and
- * whole parts of the cluster. Every fault has a source of chance of its own, so that leaving one out
- * does not change the others.
- */
-import type { ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
+/** Describes the faults and components to omit from a run when shrinking a failure. */
+import type { ClusterSwarm, TopicPlan } from './swarm.ts';
 
 export const reducibleParts = [
   'operator',
@@ -25,16 +21,14 @@ export const reducibleParts = [
 export type ReduciblePart = (typeof reducibleParts)[number];
 
 export interface Reduction {
-  /** The faults that happen, counted from 1; undefined: all. */
+  /** The 1-based numbers of the faults to inject, or undefined for all. */
   readonly faults: readonly number[] | undefined;
-  /** Of writers, topics, partitions and nodes a few stay. */
+  /** Writers, topics, partitions and nodes are reduced; other components are removed. */
   readonly leftOut: readonly ReduciblePart[];
 }
 
-/** Everything happens. */
 export const nothingLeftOut: Reduction = { faults: undefined, leftOut: [] };
 
-/** The run without the parts that are left out. */
 export function reduceSwarm(swarm: ClusterSwarm, { leftOut }: Reduction): ClusterSwarm {
   let reduced = swarm;
   for (const part of leftOut) reduced = { ...reduced, ...without(reduced, part) };
@@ -76,7 +70,7 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
   }
 }
 
-/** Three combined nodes at most, or one controller beside three brokers. */
+/** Keeps at most three brokers, plus one dedicated controller if there were any. */
 function fewerNodes({ roles, topics, churn, compacted }: ClusterSwarm): Partial<ClusterSwarm> {
   const isSplit = roles.includes('controller');
   const brokers = roles.filter((role) => role !== 'controller').slice(0, 3);

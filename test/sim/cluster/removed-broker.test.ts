@@ -1,10 +1,10 @@
 /** A broker that was removed from its cluster, and has not been stopped yet. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('sends a new producer on to another broker for its id', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
   for (const node of cluster.nodes) node.start();
   const write = async () => {
     await world.sleep(2_000);

@@ -1,11 +1,11 @@
 /** A broker beside a controller that votes no more, and whose snapshot names voters that are gone. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 it('finds the voters of today after a restart', async () => {
-  const { world, cluster } = calmCluster(['broker,controller', 'broker', 'controller']);
+  const { world, cluster } = createCluster(['broker,controller', 'broker', 'controller']);
   const { time } = world;
   const [removed, , added] = cluster.nodes;
   if (removed === undefined || added === undefined) throw new Error('there are three nodes');
@@ -14,7 +14,7 @@ it('finds the voters of today after a restart', async () => {
   // Whoever goes on alone begins with a snapshot, in which nobody else votes.
   added.loseDisk();
   removed.kill();
-  await time.complete(goOnWith(cluster, removed), 30_000);
+  await time.complete(recoverQuorumFrom(cluster, removed), 30_000);
   for (const node of cluster.nodes) node.start();
   await time.advance(5_000);
   const replace = async (): Promise<void> => {
@@ -37,11 +37,11 @@ it('finds the voters of today after a restart', async () => {
 
 it('hears at once of what is changed after the removal', async () => {
   const both = 'broker,controller';
-  const { world, cluster } = calmCluster([both, both, both]);
+  const { world, cluster } = createCluster([both, both, both]);
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(5_000);
-  const client = clientOf(cluster);
+  const client = connectClient(cluster);
   for (const { id, running } of cluster.nodes.slice(1)) {
     await time.complete(
       client.then(({ admin }) => admin.removeVoter(id)),

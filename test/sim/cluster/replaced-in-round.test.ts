@@ -1,11 +1,11 @@
 /** The active controller dies between the promise and the election. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('its successor has the answers too, and ends the round that is open, with every record', async () => {
   const controllers = ['controller', 'controller', 'controller'] as const;
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     [...controllers, 'broker', 'broker', 'broker'],
     2_000,
   );

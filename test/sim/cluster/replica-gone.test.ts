@@ -4,15 +4,12 @@ import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** A long poll at the follower of a partition. */
 async function waiting() {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const { time } = world;
   const [follower] = cluster.brokers as [SimNode];
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 2]] }), 30_000);

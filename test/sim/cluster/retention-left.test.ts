@@ -1,11 +1,11 @@
 /** All of a log has expired, and its file cannot be removed for a while. */
 import { expect, it } from 'vitest';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it.each([500, 200_000])('retention comes back for it, after a fault of %i ms', async (faultMs) => {
-  const { world, cluster, client } = await runningCluster(['broker,controller'], 2_000);
+  const { world, cluster, client } = await startCluster(['broker,controller'], 2_000);
   const { time } = world;
   const [node] = cluster.nodes as [SimNode];
   const config = { 'retention.ms': 10_000 };

@@ -4,7 +4,7 @@ import { openClient } from '../../../client/client.ts';
 import type { SendBatchOptions } from '../../../client/producer/producer-record.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 const place = { topic: 't', partition: 0 };
@@ -12,7 +12,7 @@ const place = { topic: 't', partition: 0 };
 /** Node 2 leads, 3 follows, 4 has no replica. The producer has a machine of its own. */
 async function writing() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const { admin } = client;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 60_000);

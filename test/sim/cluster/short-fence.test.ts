@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('acknowledges nothing alone where it has been replaced, once it is let serve again', async () => {
   const roles = Array.from({ length: 3 }, () => 'broker,controller' as const);
-  const { world, cluster } = calmCluster(roles, undefined, { sessionMs: 10_000 });
+  const { world, cluster } = createCluster(roles, undefined, { sessionMs: 10_000 });
   const { time, network } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);

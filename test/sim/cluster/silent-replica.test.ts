@@ -3,12 +3,12 @@ import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 /** Broker 2 dies in its hand-over to 3, which is silent; 4 alone may lack writes at semi-sync. */
 async function withSilentSuccessor() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   const state = () => cluster.partitions()[0]?.state;

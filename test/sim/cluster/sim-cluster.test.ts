@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { nodes, state } from '../../proto/metadata/metadata-builders.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { World } from '../world.ts';
-import { drawClusterSwarm } from './cluster-swarm.ts';
 import { SimCluster } from './sim-cluster.ts';
+import { drawClusterSwarm } from './swarm.ts';
 
 describe('a partition without a leader waits for an operator', () => {
   const swarm = drawClusterSwarm(new SeededRandom(1));

@@ -1,4 +1,4 @@
-/** The nodes of one run with the networks between them, and questions about all of them together. */
+/** The nodes and networks of a simulated cluster, with queries over their combined state. */
 
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
@@ -10,8 +10,8 @@ import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
-import type { ClusterSwarm } from './cluster-swarm.ts';
 import { SimNode } from './sim-node.ts';
+import type { ClusterSwarm } from './swarm.ts';
 
 export interface PlacedPartition {
   readonly topic: TopicImage;
@@ -77,7 +77,7 @@ export class SimCluster {
     return this.nodes.filter((node) => node.isBroker);
   }
 
-  /** Where clients find brokers. */
+  /** Bootstrap addresses for clients. */
   get addresses(): readonly string[] {
     return this.brokers.map((node) => `${node.host}:9092`);
   }
@@ -92,7 +92,7 @@ export class SimCluster {
     return this.nodes[id - 1];
   }
 
-  /** The machine of one more client. */
+  /** Creates the clock, randomness and network of a new client host. */
   clientRuntime(name: string): ClientRuntime {
     const random: Machine['random'] = this.world.random.fork(name);
     const clock = this.world.time.clockFor(name);
@@ -104,7 +104,7 @@ export class SimCluster {
     return [...this.#clientClocks.keys()];
   }
 
-  /** A client's process is killed; its connections are closed by its machine. */
+  /** Kills a client process. Its host closes the connections. */
   crashClient(name: string): void {
     this.#clientClocks.get(name)?.stop();
     this.#clientClocks.delete(name);
@@ -137,22 +137,23 @@ export class SimCluster {
   }
 
   /**
-   * Nobody is left who surely has everything, so it waits for an operator: no member of the sets, or as
-   * many suspects as may be the only ones with a record of `semi-sync`. Beyond the budget one is enough.
+   * Whether a partition needs an operator because no replica is known to be complete: the ISR and
+   * ELR are empty, or there are enough suspects to have held the only copies of a `semi-sync`
+   * record. In over-budget runs one suspect is enough.
    */
   hasHalted({ leader, isr, elr, ...state }: PartitionState): boolean {
     if (leader !== undefined) return false;
     const { semiSyncMembers, semiSyncReplicas, suspects } = state;
     const lost = semiSyncMembers.filter((member) => suspects.includes(member)).length;
-    const lostMax = this.swarm.isOverBudget ? 0 : Math.max(1, semiSyncReplicas) - 1;
-    return (isr.length === 0 && elr.length === 0) || lost > lostMax;
+    const maxLost = this.swarm.isOverBudget ? 0 : Math.max(1, semiSyncReplicas) - 1;
+    return (isr.length === 0 && elr.length === 0) || lost > maxLost;
   }
 
   /**
-   * Every replica has what every other has, as far as the metadata tells; and it tells of the brokers that
-   * run: without an active controller nobody has noticed yet that a disk is another one.
+   * Whether all nodes run and all partitions are healthy. Every broker's current process must be
+   * registered, or the metadata might not reflect a replaced disk yet.
    */
-  get isWhole(): boolean {
+  get isFullyReplicated(): boolean {
     const partitions = this.partitions();
     return (
       partitions.length > 0 &&
@@ -168,7 +169,7 @@ export class SimCluster {
   }
 }
 
-/** Led, by somebody of a full in-sync set, and nobody is missing who may hold what is acknowledged. */
+/** Whether a partition has a leader and a full ISR, with no suspects and no reassignment. */
 export function isHealthy(state: PartitionState): boolean {
   return (
     state.leader !== undefined &&

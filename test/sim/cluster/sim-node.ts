@@ -1,7 +1,6 @@
 /**
- * A node of the simulated cluster: the production node, as `highwater server` starts it, on a machine
- * of virtual time, memory disk and memory networks. The disk outlives the processes; a process can be
- * killed, stopped and continued, stopped in order, lose power, and find an empty disk.
+ * Runs the production node, as `highwater server` starts it, on virtual time with an in-memory disk
+ * and network. The node can be killed, paused or shut down, and can lose power or its disk.
  */
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
@@ -10,27 +9,26 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { LeasedBroker } from '../checkers/leases.ts';
-import { describe, type World } from '../world.ts';
+import { formatError, type World } from '../world.ts';
 import { emptyStorage, type MachineStorage } from './machine-storage.ts';
-import { nodeStory } from './node-story.ts';
-import { silentHttp } from './silent-http.ts';
 import { damageLogTails, type TailDamage } from './tail-damage.ts';
 
 export interface SimNodeOptions {
   readonly id: number;
   /** Settings by name, on top of the addresses. */
   readonly settings: ReadonlyMap<string, string>;
-  /** What a flush of a file or of a store takes. */
+  /** Latency of a file or key-value store flush. */
   readonly flushMs: number;
   readonly crashMode: 'prefix' | 'random';
   /** Undefined: every rule holds. */
   readonly rules: NodeRules | undefined;
-  /** Where absent, those of the product. */
+  /** Overrides of the product's internal limits. */
   readonly bounds?: Partial<Machine>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
   readonly clockRate: number;
@@ -42,13 +40,13 @@ type NodeState = 'down' | 'up' | 'paused' | 'stopping';
 export class SimNode {
   readonly id: NodeId;
   readonly host: string;
-  /** The process; undefined until it listens and from its end on. */
+  /** The running process; undefined during start-up and while down. */
   running: RunningNode | undefined;
-  /** Processes so far. */
+  /** Number of process starts. */
   starts = 0;
   disk = new MemoryDisk();
   storage = new MemoryKeyValueStorage();
-  /** Told of each operation on the disk, before it. */
+  /** Called before each disk operation. */
   onOperation: ((kind: string, path: string) => void) | undefined;
   readonly #world: World;
   readonly #rpc: MemoryRpcNetwork;
@@ -65,19 +63,19 @@ export class SimNode {
     this.#options = options;
     this.id = nodeId(options.id);
     this.host = `host-${options.id}`;
-    this.#find(emptyStorage());
+    this.#attachStorage(emptyStorage());
   }
 
   get state(): NodeState {
     return this.#state;
   }
 
-  /** What its broker has applied of the metadata. */
+  /** The metadata revision that the broker has applied. */
   get revision(): number {
     return this.running?.broker?.image.revision ?? 0;
   }
 
-  /** By the clock of the process. */
+  /** Current time on the process's clock. */
   get now(): number {
     return this.#clock?.now() ?? 0;
   }
@@ -86,7 +84,7 @@ export class SimNode {
     return this.running?.broker?.replicas() ?? [];
   }
 
-  /** The lease of the broker that runs. */
+  /** The lease of the current broker process. */
   get lease(): LeasedBroker {
     const { running, id } = this;
     const clock = this.#clock;
@@ -97,12 +95,12 @@ export class SimNode {
     };
   }
 
-  /** How often its machine was without power. */
+  /** Number of power losses. */
   get boots(): number {
     return this.#boots;
   }
 
-  /** Disks so far. */
+  /** Incremented whenever the disk is replaced or damaged. */
   get disks(): number {
     return this.#disks;
   }
@@ -141,7 +139,7 @@ export class SimNode {
     this.storage.killProcess();
   }
 
-  /** The machine loses power: nobody is told, and what was not flushed is lost or torn. */
+  /** Cuts the power. Peers see no disconnect, and unflushed writes are lost or torn. */
   losePower(): void {
     if (!this.#end('power')) return;
     this.#boots++;
@@ -152,11 +150,11 @@ export class SimNode {
     this.storage.crash(random, 'random');
   }
 
-  /** The machine burns down; the next start finds an empty disk, or an earlier copy. */
-  loseDisk(found = emptyStorage()): void {
+  /** Cuts the power and replaces the disk, by default with an empty one. */
+  loseDisk(replacement = emptyStorage()): void {
     this.losePower();
     this.#note('disk lost');
-    this.#find(found);
+    this.#attachStorage(replacement);
   }
 
   /** Damages the end of every log while the node is down. It counts as a loss of storage. */
@@ -191,14 +189,14 @@ export class SimNode {
     const { starts } = this;
     const ended = (): void => {
       if (this.starts !== starts || this.#state !== 'stopping') return;
-      this.#world.reach('node-stopped in order');
+      this.#world.reach('clean shutdown');
       this.kill();
       this.start();
     };
     running.stop().then(ended, ended);
   }
 
-  /** Every flush takes so much longer. */
+  /** Sets the extra latency of every flush. */
   slowDown(ms: number): void {
     this.#slowMs = ms;
     this.storage.flushMs = this.#options.flushMs + ms;
@@ -208,7 +206,7 @@ export class SimNode {
     this.#clock?.jumpWall(ms);
   }
 
-  #find({ disk, storage }: MachineStorage): void {
+  #attachStorage({ disk, storage }: MachineStorage): void {
     const { flushMs } = this.#options;
     this.#disks++;
     this.disk = disk;
@@ -226,7 +224,7 @@ export class SimNode {
 
   #reachJournal(kind: string): void {
     if (kind === 'sync') this.#world.reach('journal flushed');
-    if (kind === 'read' && this.running === undefined) this.#world.reach('journal redone');
+    if (kind === 'read' && this.running === undefined) this.#world.reach('journal replayed');
   }
 
   #end(how: string): boolean {
@@ -239,29 +237,30 @@ export class SimNode {
   }
 
   async #run(machine: Machine, clock: VirtualClock): Promise<void> {
-    const read = parseNodeConfig(this.#settings());
-    if ('errors' in read) throw new Error(read.errors.join('; '));
+    const parsed = parseNodeConfig(this.#settings());
+    if ('errors' in parsed) throw new Error(parsed.errors.join('; '));
     try {
-      const running = await startNode(read.config, machine, new AbortController().signal);
+      const running = await startNode(parsed.config, machine, new AbortController().signal);
       if (clock.isStopped) return;
       this.running = running;
-      this.#fails(await running.failed, clock);
+      this.#onFatalError(await running.failed, clock);
     } catch (error) {
-      this.#fails(error, clock);
+      this.#onFatalError(error, clock);
     }
   }
 
-  /** What the process rests on has failed: it ends, and its supervisor starts another. */
-  #fails(error: unknown, clock: VirtualClock): void {
+  /** Handles a fatal error as a supervisor would, by restarting the process. */
+  #onFatalError(error: unknown, clock: VirtualClock): void {
     if (clock.isStopped) return;
     const { code, message } = HighwaterError.from(error);
     this.#note(`failed ${code} ${message}`);
     this.#world.reach(`node-failed ${code}`);
-    // A node that starts or stops may need room for what its journal keeps; one that serves goes on.
+    // A full disk may fail start-up or shutdown, which write out the flush journal, but never a
+    // serving node.
     const isServing = this.#state === 'up' && this.running !== undefined;
-    const isForRoom = error instanceof FileSystemError && error.isFull && !isServing;
-    if (code === 'INTERNAL' && !isForRoom)
-      this.#world.fail('no-defect', `node ${this.id}: ${describe(error)}`);
+    const isExpectedDiskFull = error instanceof FileSystemError && error.isFull && !isServing;
+    if (code === 'INTERNAL' && !isExpectedDiskFull)
+      this.#world.fail('no-defect', `node ${this.id}: ${formatError(error)}`);
     this.kill();
     this.#world.time.clock.after(100, () => this.start());
   }
@@ -280,7 +279,7 @@ export class SimNode {
   }
 
   #machine(clock: VirtualClock, random: Machine['random']): Machine {
-    const logger = nodeStory(this.#world, this.id, clock);
+    const logger = createTraceLogger(this.#world, this.id, clock);
     const { rules, bounds } = this.#options;
     return {
       ...(rules === undefined ? {} : { rules }),
@@ -292,7 +291,7 @@ export class SimNode {
       logger,
       network: this.#world.network.of(this.id),
       createRpcServer: () => this.#rpc.host(this.host, clock, logger).createServer(),
-      createHttpServer: () => silentHttp,
+      createHttpServer: () => noopHttpServer,
       bootId: `boot-${this.id}-${this.#boots}`,
       absolutePath: (path) => path,
       readText: () => '',
@@ -301,7 +300,43 @@ export class SimNode {
     };
   }
 
-  #note(what: string): void {
-    this.#world.note(`n${this.id} ${what}`);
+  #note(message: string): void {
+    this.#world.note(`n${this.id} ${message}`);
   }
 }
+
+/** Returns a logger that writes to the trace and the coverage counters until the process ends. */
+function createTraceLogger(world: World, node: number, clock: VirtualClock): Logger {
+  const log = (event: string, message: string, fields: object = {}): void => {
+    if (clock.isStopped) return;
+    // Broker state events carry their reason in the message.
+    const reason =
+      'reason' in fields ? String(fields.reason) : /^broker \d+: (.+)/.exec(message)?.[1];
+    world.note(`n${node} ${event} ${JSON.stringify(fields, jsonReplacer)}`);
+    world.reach(event);
+    if (reason !== undefined) world.reach(`${event} ${reason}`);
+  };
+  const logger: Logger = {
+    debug() {},
+    info: log,
+    warn: log,
+    error(event, message, fields) {
+      log(event, message, fields);
+      if (!clock.isStopped) world.reach(`error ${event}`);
+    },
+    with: () => logger,
+  };
+  return logger;
+}
+
+function jsonReplacer(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value);
+  return value instanceof Error ? value.message : value;
+}
+
+/** Simulated nodes serve no HTTP requests. */
+const noopHttpServer = {
+  route: () => undefined,
+  listen: (_host: string, port: number) => Promise.resolve(port),
+  close: () => Promise.resolve(),
+};

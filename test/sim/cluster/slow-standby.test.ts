@@ -1,6 +1,6 @@
 /** A controller applies a change, and tells brokers of it, only after its own flush. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const flushMs = 400;
 
@@ -8,7 +8,7 @@ it.each([1, 2])(
   'a failover does not wait for the slow disk of standby controller %i',
   async (slow) => {
     const roles = ['controller', 'controller', 'controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await runningCluster(roles, 3_000);
+    const { world, cluster, client } = await startCluster(roles, 3_000);
     const { time } = world;
     await time.complete(client.admin.transferController(3), 10_000);
     await time.advance(500);

@@ -1,6 +1,6 @@
 /** Voters that are slow, and quick enough to commit: each step of an election takes longer than its first try lasts. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
 function slowDisks({ nodes, swarm }: SimCluster): void {
@@ -15,7 +15,7 @@ it.each([
   ['disks', slowDisks],
   ['links', slowLinks],
 ])('voters with slow %s replace a controller that dies', async (_, slowDown) => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'controller', 'controller', 'broker'],
     2_000,
   );

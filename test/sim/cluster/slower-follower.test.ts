@@ -1,11 +1,11 @@
 /** A follower that keeps up and is always a little behind the others, under writes that never pause. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** It has left the in-sync set, and is started with flushes that take so long. */
 async function rejoining(flushMs: number, writeEveryMs: number) {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { valuesOf } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 const keyed = { topic: 't', key: 'kk', value: 'a' };
 
 async function withTopic() {
   const roles = ['controller', 'broker', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[5]] }));
   const cutOff = (ids: readonly number[], sinceMs = 5_000): Promise<void> => {

@@ -1,13 +1,13 @@
 /** A quorum that is recovered with a controller which knows less than the lost ones did of who was in sync. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 const records = 5;
 
 /** All records are on two of three brokers; the third, which has none, is the first to come back. */
 async function firstIsBehind() {
-  const { world, cluster } = calmCluster([
+  const { world, cluster } = createCluster([
     'controller',
     'controller',
     'controller',
@@ -20,7 +20,7 @@ async function firstIsBehind() {
   if (survivor === undefined) throw new Error('there are three controllers');
   for (const node of cluster.nodes) node.start();
   await time.advance(3_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   const topic = { name: 't', partitions: 1, replicationFactor: 3 };
   await time.complete(client.admin.createTopic(topic), 30_000);
   await time.advance(2_000);
@@ -39,7 +39,7 @@ async function firstIsBehind() {
   await time.advance(10_000);
   for (const broker of brokers) broker.kill();
   for (const node of others) node.loseDisk();
-  await time.complete(goOnWith(cluster, survivor), 30_000);
+  await time.complete(recoverQuorumFrom(cluster, survivor), 30_000);
 
   survivor.start();
   behind?.start();

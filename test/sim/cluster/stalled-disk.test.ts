@@ -1,11 +1,11 @@
 /** A leader whose disk does not answer still sends its heartbeats: it has to say so in them (rule B5.9). */
 import { expect, it } from 'vitest';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('a broker whose flush hangs is fenced before it ends, and serves again if the disk answers', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

@@ -1,11 +1,11 @@
 /** A replica has deleted more than the winner of an unclean election ever had. */
 import { expect, it } from 'vitest';
 import { valuesOf } from '../../client/support/records.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it.each(['delete', 'compact,delete'])('it copies all of that log, at %s', async (policy) => {
   const roles = ['controller', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   const write = (key: string) => run(client.producer().send({ topic: 't', key, value: key }));
   const target = { topic: 't', partition: 0 };

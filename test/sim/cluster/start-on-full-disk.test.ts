@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('starts with the room that was kept for its stop', async () => {
-  const { world, cluster } = calmCluster(['broker,controller']);
+  const { world, cluster } = createCluster(['broker,controller']);
   const { time } = world;
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error('there is a node');

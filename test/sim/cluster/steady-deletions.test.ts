@@ -1,10 +1,10 @@
 /** A follower with a slower disk comes back to a partition that is used as a queue: what is written is soon deleted. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 async function rejoining(users: number, flushMs: number) {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

@@ -1,11 +1,11 @@
 /** A leader that stops has handed over, and the round for its successor takes longer than a heartbeat. */
 import { describe, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 async function withTopic(config: Record<string, number> = {}) {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 10_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));

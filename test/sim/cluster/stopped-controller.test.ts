@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { calmCluster } from './calm-cluster.ts';
+import { createCluster } from '../scenarios/setup.ts';
 
 it('controllers that have stopped leave no timer that would keep their processes alive', async () => {
-  const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
+  const { world, cluster } = createCluster(['controller', 'controller', 'controller']);
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_500);

@@ -1,9 +1,9 @@
 /** A machine is shut down just after its node was started: two stops in order have lost nothing. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a broker that is stopped while it stores its new epoch leads again after a reboot', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const { time } = world;
   const node = cluster.node(2);
   if (node?.running === undefined) throw new Error('the broker runs');

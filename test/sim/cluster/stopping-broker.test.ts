@@ -4,12 +4,12 @@ import { openClient } from '../../../client/client.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Three brokers, and a client that follows the first of them. */
 async function following(assignment = [[3, 4]]) {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
-import { readAfterSemiSyncWrite, replicatedTopic } from './replicated-topic.ts';
+import { readAfterSemiSyncWrite, replicatedTopic } from '../scenarios/replicated-topic.ts';
 import { type TailDamage, tailDamageKinds } from './tail-damage.ts';
 
 /** Each value fills most of a segment, so that the last one has a segment of its own. */

@@ -1,17 +1,16 @@
 /** What nodes tell their watchers during an incident. */
 import { expect, it } from 'vitest';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { calmCluster, clientOf, runningCluster } from './calm-cluster.ts';
-import { scraperOf } from './scraper.ts';
+import { connectClient, createCluster, createScraper, startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('with every broker down, a node that is a controller only tells of partitions without a leader', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker']);
   const [controller, broker] = cluster.nodes as [SimNode, SimNode];
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
-  const { admin } = await world.time.complete(clientOf(cluster), 30_000);
+  const { admin } = await world.time.complete(connectClient(cluster), 30_000);
   await world.time.complete(admin.createTopic({ name: 't', assignment: [[2], [2]] }), 30_000);
   expect(await metric(controller, 'partitions_offline')).toBe(0);
   broker.kill();
@@ -20,9 +19,9 @@ it('with every broker down, a node that is a controller only tells of partitions
 });
 
 it('a node that is a controller only is ready once it takes part in the quorum, until it stops', async () => {
-  const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
+  const { world, cluster } = createCluster(['controller', 'controller', 'controller']);
   const [first, second] = cluster.nodes as [SimNode, SimNode];
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
   for (const node of cluster.nodes) expect(await metric(node, 'ready')).toBe(1);
@@ -42,8 +41,8 @@ it('a node that is a controller only is ready once it takes part in the quorum, 
 
 it('a voter that is down is told as silent, and stays so where it comes back without its storage', async () => {
   const both = 'broker,controller';
-  const { world, cluster } = await runningCluster([both, both, both], 8_000);
-  const metric = scraperOf(world);
+  const { world, cluster } = await startCluster([both, both, both], 8_000);
+  const metric = createScraper(world);
   const active = cluster.activeController;
   const other = cluster.nodes.find((node) => node !== active);
   invariant(active !== undefined && other !== undefined, 'one of three is active');
@@ -62,15 +61,15 @@ it('a voter that is down is told as silent, and stays so where it comes back wit
 });
 
 it('a leader that died is told as a follower that lags, until it is back', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
   const [, dead, successor] = cluster.nodes as [SimNode, SimNode, SimNode];
   const { time } = world;
   const lag = (unit: string) =>
     metric(successor, `follower_lag_${unit}{topic="t",partition="0",follower="2"}`);
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
+  const client = await time.complete(connectClient(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }), 30_000);
   const producer = client.producer({ acks: 'leader' });
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
@@ -89,7 +88,7 @@ it('a leader that died is told as a follower that lags, until it is back', async
 
 /** A topic whose leader is node 2, with node 3 and 4 as followers. */
 async function withTopic() {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );
@@ -101,7 +100,7 @@ async function withTopic() {
   const send = (bytes: number) => producer.send({ topic: 't', value: Buffer.alloc(bytes) });
   await time.complete(send(1), 30_000);
   await time.advance(100);
-  return { time, cluster, client, leader, follower, send, metric: scraperOf(world) };
+  return { time, cluster, client, leader, follower, send, metric: createScraper(world) };
 }
 
 it('each replica that leaves an in-sync set, or joins it, is counted by one node', async () => {
@@ -128,13 +127,13 @@ it('each replica that leaves an in-sync set, or joins it, is counted by one node
 });
 
 it('the last member of an in-sync set that dies is counted by a broker that lives', async () => {
-  const { world, cluster, client } = await runningCluster(
+  const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );
   const [alone, ...others] = cluster.brokers as [SimNode, SimNode, SimNode];
   await world.time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   const shrinks = async () => [
     await metric(others[0], 'isr_shrinks_total'),
     await metric(others[1], 'isr_shrinks_total'),

@@ -2,13 +2,10 @@
 import { expect, it } from 'vitest';
 import { measureProgress } from '../../../broker/api/admin/descriptions.ts';
 import { measurementDeadline } from '../../../broker/replication/lag-measurement.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('one that copies below the start of the epoch lacks the rest, not the whole log', async () => {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker'],
-    2_000,
-  );
+  const { world, cluster, client } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   const config = { 'min.insync.replicas': 1 };
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));

@@ -1,19 +1,19 @@
 /** Controllers whose log has given way to a snapshot of the metadata, as after months. */
 import { expect, it } from 'vitest';
 import { quorumTables, snapshotKey } from '../../../controller/raft/store-rows.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
+import { connectClient, createCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
+import { recoverQuorumFrom } from './variants/lost-quorum.ts';
 
 /** Three controllers and a broker. A snapshot is due with every entry, and nothing stays before it. */
 async function trimmedCluster() {
   const roles = ['controller', 'controller', 'controller', 'broker'] as const;
   const snapshots = { everyBytes: 1, trailingBytes: 0, chunkBytes: 100 };
-  const { world, cluster } = calmCluster(roles, undefined, { snapshots });
+  const { world, cluster } = createCluster(roles, undefined, { snapshots });
   const { time } = world;
   const done = <Value>(call: Promise<Value>) => time.complete(call, 30_000);
   for (const node of cluster.nodes) node.start();
-  const { admin } = await done(clientOf(cluster));
+  const { admin } = await done(connectClient(cluster));
   const create = (name: string) =>
     done(admin.createTopic({ name, partitions: 1, replicationFactor: 1 }));
   await create('early');
@@ -107,7 +107,7 @@ it('a survivor goes on alone with what its snapshot holds, and passes it to a vo
   second.loseDisk();
   third.loseDisk();
   first.kill();
-  await done(goOnWith(cluster, first));
+  await done(recoverQuorumFrom(cluster, first));
   first.start();
   second.start();
   await time.advance(3_000);

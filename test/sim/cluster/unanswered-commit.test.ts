@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('it is not called unwritten because the next attempt is refused', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.producer().send({ topic: 't', value: 'v' }));

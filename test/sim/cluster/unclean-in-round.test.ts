@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
   'cluster elect %s waits for a replica that runs and has what was acknowledged',
   async (line) => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time, network } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 20_000);
     const state = () => cluster.partitions()[0]?.state;

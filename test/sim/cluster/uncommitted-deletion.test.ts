@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a group that was said to be deleted is not back with the next coordinator', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));

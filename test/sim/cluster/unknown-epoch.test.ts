@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('a group that was reset to an offset is read from the position that FetchOffsets tells', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   const producer = client.producer();

@@ -1,7 +1,6 @@
 /** A node has started anew and reaches no quorum: it has no metadata, or an old snapshot. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
-import { scraperOf } from './scraper.ts';
+import { createScraper, startCluster } from '../scenarios/setup.ts';
 import type { SimNode } from './sim-node.ts';
 
 const gauges = ['led', 'hosted', 'offline', 'under_replicated', 'under_min_isr'];
@@ -11,9 +10,9 @@ it.each([
   ['a broker', 3, [1, 1, 0, 0, 0]],
 ])('%s has no gauges of partitions until it knows the cluster', async (_, id, known) => {
   const roles = ['controller', 'controller', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { world, cluster, client } = await startCluster(roles, 2_000);
   await world.time.complete(client.admin.createTopic({ name: 't', partitions: 1 }), 30_000);
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   const scrape = async () => {
     await world.time.advance(5_000);
     const values = [];
@@ -30,9 +29,9 @@ it.each([
 
 it('nor has a controller that was removed from the voters, until it is added again', async () => {
   const roles = ['controller', 'controller', 'controller', 'broker'] as const;
-  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const { world, cluster, client } = await startCluster(roles, 3_000);
   const [node] = cluster.nodes.filter((one) => one !== cluster.activeController) as [SimNode];
-  const metric = scraperOf(world);
+  const metric = createScraper(world);
   const toldAfter = async (change: Promise<unknown>) => {
     await world.time.complete(change, 30_000);
     await world.time.advance(5_000);

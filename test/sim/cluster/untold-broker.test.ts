@@ -5,10 +5,10 @@ import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('it does not describe a cluster in which no partition is offline', async () => {
-  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   for (const node of cluster.nodes) node.kill();
@@ -24,7 +24,7 @@ it('it does not describe a cluster in which no partition is offline', async () =
 
 it('a new client does not stay with such brokers where another one knows the cluster', async () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = await runningCluster(roles, 2_000);
+  const { world, cluster } = await startCluster(roles, 2_000);
   for (const id of [1, 2, 3]) cluster.node(id)?.kill();
   for (const id of [2, 3]) cluster.node(id)?.start();
   await world.time.advance(1_000);
@@ -37,7 +37,7 @@ it('a new client does not stay with such brokers where another one knows the clu
 });
 
 it('nor where one name stands for them all', async () => {
-  const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
+  const { world, cluster } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   cluster.node(2)?.kill();
   world.network.cutBoth(nodeId(1), nodeId(2));
   cluster.node(2)?.start();
@@ -51,7 +51,7 @@ it('nor where one name stands for them all', async () => {
 });
 
 it('a verb does not conclude from it that no controller is active', async () => {
-  const { world, cluster } = await runningCluster(['controller', 'broker'], 2_000);
+  const { world, cluster } = await startCluster(['controller', 'broker'], 2_000);
   cluster.node(2)?.kill();
   world.network.cutBoth(nodeId(1), nodeId(2));
   cluster.node(2)?.start();

@@ -1,10 +1,10 @@
 /** A leader that stood still, was replaced, and hears from the active controller sooner than from the metadata. */
 import { expect, it } from 'vitest';
-import { runningCluster } from './calm-cluster.ts';
+import { startCluster } from '../scenarios/setup.ts';
 
 it('has no lease before it knows that it leads no more, and then one again', async () => {
   const both = 'broker,controller';
-  const { world, cluster, client } = await runningCluster([both, both, both], 2_000);
+  const { world, cluster, client } = await startCluster([both, both, both], 2_000);
   const { time } = world;
   const { controller = 0 } = await time.complete(client.admin.describeCluster(), 1_000);
   const woken = cluster.nodes.find(({ id }) => id !== controller);
@@ -34,7 +34,7 @@ it('has no lease before it knows that it leads no more, and then one again', asy
 });
 
 it('says that it stood still, which those that waited for it do not', async () => {
-  const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
+  const { world, cluster } = await startCluster(['controller', 'broker', 'broker'], 2_000);
   cluster.node(2)?.pause();
   await world.time.advance(1_500);
   expect(world.reached.get('node-stalled')).toBeUndefined();

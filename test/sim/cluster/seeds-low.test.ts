@@ -1,8 +1,0 @@
-import { expect, it } from 'vitest';
-import { runSeeds } from '../seeds.ts';
-
-it('a cluster under faults keeps every promise and comes to rest, for seeds 1 to 4', async () => {
-  const reached = await runSeeds(1, 4, { workers: 1 });
-  for (const level of ['all', 'semi-sync', 'leader'])
-    expect(reached.get(`ack ${level}`)).toBeGreaterThan(100);
-}, 300_000);

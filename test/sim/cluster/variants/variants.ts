@@ -1,0 +1,65 @@
+/** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { ClusterSwarm } from '../swarm.ts';
+import { bridgedCuts } from './bridged.ts';
+import { delayedMessages } from './delayed.ts';
+import { forgettingQuorum } from './forgetting.ts';
+import { storageGoingBack } from './going-back.ts';
+import { beyondBudget } from './over-budget.ts';
+import { skippingChanges } from './skipping.ts';
+import { uncleanElections } from './unclean.ts';
+
+interface VariantDefinition {
+  readonly description: string;
+  reshape(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm;
+}
+
+export const variants = {
+  'over-budget': {
+    description: 'lose more disks than the guarantees cover; partitions must halt and log why',
+    reshape: (swarm, random) => beyondBudget(swarm, random.fork('beyond budget')),
+  },
+  'going-back': {
+    description: 'lose page caches and restore disks from snapshots',
+    reshape: (swarm, random) => storageGoingBack(swarm, random.fork('going back')),
+  },
+  deleting: { description: 'delete records constantly', reshape: deletingRecords },
+  forgetting: {
+    description: 'lose all controllers and recover the quorum from a stale copy',
+    reshape: (swarm, random) => forgettingQuorum(swarm, random.fork('forgetting')),
+  },
+  unclean: {
+    description: 'elect lagging replicas uncleanly; only records they lack may be lost',
+    reshape: (swarm, random) => uncleanElections(swarm, random.fork('unclean')),
+  },
+  delayed: {
+    description: 'delay messages during leadership transfers; acks=leader writes must survive',
+    reshape: (swarm, random) => delayedMessages(swarm, random.fork('delayed')),
+  },
+  skipping: {
+    description: 'make nodes miss several elections and catch up by snapshot',
+    reshape: (swarm, random) => skippingChanges(swarm, random.fork('skipping')),
+  },
+  bridged: {
+    description: 'make a leader or the active controller reachable from only one broker',
+    reshape: bridgedCuts,
+  },
+} as const satisfies Record<string, VariantDefinition>;
+
+export type Variant = keyof typeof variants;
+
+/** Combined variants are applied in this order. */
+export const variantNames = Object.keys(variants) as readonly Variant[];
+
+/** Deletes records constantly, usually up to the high watermark. All later records must survive. */
+function deletingRecords(swarm: ClusterSwarm): ClusterSwarm {
+  return {
+    ...swarm,
+    deletesRecords: true,
+    operatorEveryMs: 50,
+    // These workloads expect every record from offset 0.
+    readers: [],
+    groups: [],
+    churn: undefined,
+  };
+}
