@@ -6,17 +6,17 @@ import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import { textOf } from '../house/sources.ts';
+import { readProjectFile } from '../support/repository.ts';
 
 /** The page is generated from the registry, and another test checks that it is current. */
 const metrics = new Set(metricsNamedIn('docs/metrics.md'));
 
 function metricsNamedIn(path: string): string[] {
-  return [...textOf(path).matchAll(/\bhighwater_[a-z0-9_]+/g)].map(([name]) => name);
+  return [...readProjectFile(path).matchAll(/\bhighwater_[a-z0-9_]+/g)].map(([name]) => name);
 }
 
 function settingsNamedIn(path: string): string[] {
-  return [...textOf(path).matchAll(/\bHIGHWATER_([A-Z_]+)/g)].map(([, name = '']) =>
+  return [...readProjectFile(path).matchAll(/\bHIGHWATER_([A-Z_]+)/g)].map(([, name = '']) =>
     name.toLowerCase().replaceAll('_', '-'),
   );
 }
@@ -25,7 +25,7 @@ describe('Grafana files', () => {
   it.each(['deploy/grafana/dashboard.json', 'deploy/grafana/alerts.json'])(
     '%s is valid JSON and queries only metrics that exist',
     (path) => {
-      expect(() => JSON.parse(textOf(path)) as unknown).not.toThrow();
+      expect(() => JSON.parse(readProjectFile(path)) as unknown).not.toThrow();
       const named = metricsNamedIn(path);
       expect(named.length).toBeGreaterThan(0);
       expect(named.filter((name) => !metrics.has(name.replace(/_bucket$/, '')))).toEqual([]);
@@ -34,7 +34,7 @@ describe('Grafana files', () => {
 
   it('the not-ready alert also fires for a node that is down and exports nothing', () => {
     const [rule = ''] =
-      textOf('deploy/grafana/alerts.json')
+      readProjectFile('deploy/grafana/alerts.json')
         .split('highwater-not-ready')[1]
         ?.match(/"expr": .*/) ?? [];
     expect(rule).toMatch(/highwater_ready or .*\bup\b/);
@@ -47,7 +47,7 @@ describe('Grafana files', () => {
       image: () => emptyImage,
     };
     const served = await nodeMetrics(newNode).render();
-    const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
+    const rules = readProjectFile('deploy/grafana/alerts.json').split('"title": ').slice(1);
     const falseAlarms = rules.filter((rule) => {
       const [, metric = ''] = /"expr": .*?(highwater_[a-z0-9_]+)/.exec(rule) ?? [];
       return !served.includes(`\n${metric} `) && !rule.includes('"noDataState": "OK"');
@@ -72,30 +72,33 @@ describe('Docker and systemd files', () => {
   });
 
   it('the image contains every runtime directory of the package', () => {
-    const { files } = JSON.parse(textOf('package.json')) as { readonly files: readonly string[] };
+    const { files } = JSON.parse(readProjectFile('package.json')) as {
+      readonly files: readonly string[];
+    };
     const folders = files
       // Documentation is not needed at runtime.
       .filter((path) => !/^([A-Z!]|docs$|deploy$)/.test(path))
       .map((path) => path.split('/*')[0]);
     expect(folders).toContain('client/console');
-    const image = textOf('deploy/Dockerfile');
+    const image = readProjectFile('deploy/Dockerfile');
     for (const folder of folders)
       expect(image).toMatch(new RegExp(`^COPY --from=build /src/${folder}[ /]`, 'm'));
   });
 
   it('nodes restart after a host reboot', () => {
     // With `on-failure`, Docker would leave them stopped.
-    expect(textOf('deploy/compose.yaml')).toMatch(/^ {2}restart: unless-stopped$/m);
-    expect(textOf('deploy/highwater.service')).toMatch(/^WantedBy=multi-user.target$/m);
+    expect(readProjectFile('deploy/compose.yaml')).toMatch(/^ {2}restart: unless-stopped$/m);
+    expect(readProjectFile('deploy/highwater.service')).toMatch(/^WantedBy=multi-user.target$/m);
   });
 
   it('the health check uses /healthz, so a node waiting for its peers passes', () => {
-    const [check = ''] = /^HEALTHCHECK[^\n]*\\\n.*$/m.exec(textOf('deploy/Dockerfile')) ?? [];
+    const [check = ''] =
+      /^HEALTHCHECK[^\n]*\\\n.*$/m.exec(readProjectFile('deploy/Dockerfile')) ?? [];
     expect(check).toContain('/healthz');
   });
 
   it('nodes do not run as root', () => {
-    expect(textOf('deploy/Dockerfile')).toMatch(/^USER node$/m);
-    expect(textOf('deploy/highwater.service')).toMatch(/^User=highwater$/m);
+    expect(readProjectFile('deploy/Dockerfile')).toMatch(/^USER node$/m);
+    expect(readProjectFile('deploy/highwater.service')).toMatch(/^User=highwater$/m);
   });
 });

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { lessons } from '../../../broker/demo/lesson-table.ts';
-import { textOf } from '../../house/sources.ts';
+import { readProjectFile } from '../../support/repository.ts';
 
 describe('lesson table', () => {
   it('lists the same lessons as the concepts page', () => {
-    const rows = textOf('docs/concepts.md').split('\n## The lessons')[1] ?? '';
+    const rows = readProjectFile('docs/concepts.md').split('\n## The lessons')[1] ?? '';
     const named = [...rows.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, name]) => name);
     expect(named).toEqual(lessons.map(({ name }) => name));
   });

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { checkNodeVersion } from '../../../broker/main/node-version.ts';
-import { textOf } from '../../house/sources.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { ProcessCluster } from '../../support/process-cluster.ts';
+import { readProjectFile } from '../../support/repository.ts';
 
 const printLibrariesOnExit = `data:text/javascript,process.on('exit', () => console.error(process.report.getReport().sharedObjects.join()))`;
 
@@ -47,7 +47,9 @@ describe('highwater executable', () => {
 
 describe('checkNodeVersion', () => {
   it('rejects exactly the versions below the minimum in package.json', () => {
-    const { engines } = JSON.parse(textOf('package.json')) as { engines: { node: string } };
+    const { engines } = JSON.parse(readProjectFile('package.json')) as {
+      engines: { node: string };
+    };
     const [, major, minor] = /^>=(\d+)\.(\d+)\.0$/.exec(engines.node)?.map(Number) ?? [];
     expect(checkNodeVersion(`${major}.${Number(minor) - 1}.5`)).toMatch(
       /or later is required, but this is/,

@@ -3,17 +3,17 @@ import { generatedDocuments } from '../../../../broker/main/build/reference-docs
 import { logTables } from '../../../../broker/storage/log-store.ts';
 import { quorumTables } from '../../../../controller/raft/store-rows.ts';
 import { topicSettings } from '../../../../proto/model/topic-settings.ts';
-import { textOf } from '../../../house/sources.ts';
+import { readProjectFile } from '../../../support/repository.ts';
 
 describe('reference pages', () => {
   it('match the definitions in the code', () => {
     for (const [path, text] of generatedDocuments(topicSettings)) {
-      expect(textOf(path), `${path} is stale: run npm run docs`).toBe(text);
+      expect(readProjectFile(path), `${path} is stale: run npm run docs`).toBe(text);
     }
   });
 
   it('list every table of the meta store in the storage format', () => {
-    const text = textOf('docs/storage-format.md');
+    const text = readProjectFile('docs/storage-format.md');
     for (const table of [...logTables, ...quorumTables])
       expect(text).toContain(`\n| \`${table}\` |`);
   });

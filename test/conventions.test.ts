@@ -1,0 +1,64 @@
+/** Repository conventions that the linter and the import rules cannot express. */
+import { basename, dirname, join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { projectFileExists, projectFiles, readProjectFile } from './support/repository.ts';
+
+const files = projectFiles();
+const sources = files.filter(
+  (path) =>
+    path.endsWith('.ts') &&
+    !path.startsWith('proto/generated/') &&
+    path !== 'test/conventions.test.ts',
+);
+const documents = files.filter((path) => path.endsWith('.md'));
+
+describe('source files', () => {
+  it('have kebab-case names that describe a concept', () => {
+    const vague = /(^|-)(utils?|helpers?|common|misc|stuff)(-|\.|$)/;
+    const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z]+)*\.ts$/;
+    expect(
+      sources.filter((path) => vague.test(basename(path)) || !kebabCase.test(basename(path))),
+    ).toEqual([]);
+  });
+
+  it.each([
+    ['markers of unfinished work', /\b(TODO|FIXME|XXX)\b/],
+    ['other terms for leader and follower', /\b(master|slave)\b/i],
+    ['suppressed type errors', /@ts-(ignore|nocheck|expect-error)/],
+    ['suppressed lint rules', /(oxlint|eslint)-disable/],
+    ['focused or unfinished tests', /\b(it|test|describe)\.(only|todo|fails)\b/],
+    ['machine-specific paths', /\/(work|root|home)\/[a-z]/],
+  ])('contain no %s', (_, pattern) => {
+    expect(sources.filter((path) => pattern.test(readProjectFile(path)))).toEqual([]);
+  });
+
+  it('in a core folder use no promises, clock or randomness', () => {
+    const impure = /\b(await|async)\b[^*]*$|\bDate\.now|new Date\(|Math\.random|\bPromise</m;
+    const cores = sources.filter((path) => /^(broker|controller|client)\/(.+\/)?core\//.test(path));
+    const code = (path: string): string =>
+      readProjectFile(path).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
+    expect(cores.filter((path) => impure.test(code(path)))).toEqual([]);
+  });
+});
+
+describe('documentation', () => {
+  it('links only to files that exist', () => {
+    const broken = documents.flatMap((path) =>
+      [...readProjectFile(path).matchAll(/\]\((?!https?:|#)([^)#]+)(#[^)]*)?\)/g)]
+        .filter(([, target = '']) => !projectFileExists(join(dirname(path), target)))
+        .map(([, target]) => `${path}: ${target}`),
+    );
+    expect(broken).toEqual([]);
+  });
+
+  it('and comments name only files that exist', () => {
+    const mention =
+      /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:ts|md)\b/g;
+    const stale = [...documents, ...sources].flatMap((path) =>
+      (readProjectFile(path).match(mention) ?? [])
+        .filter((target) => !projectFileExists(target))
+        .map((target) => `${path}: ${target}`),
+    );
+    expect(stale).toEqual([]);
+  });
+});
