@@ -99,7 +99,7 @@ export const logDumpCommand: Command = {
         from: parseOffset('from', context.option('from') ?? '0'),
         to: to === undefined ? Number.MAX_SAFE_INTEGER : parseOffset('to', to),
         what: context.has('records') ? ('records' as const) : ('batches' as const),
-        whenRead: () => context.output.write(''),
+        drain: () => context.output.write(''),
       };
       if (request.from > request.to)
         throw new UsageError(`--from ${request.from} is greater than --to ${request.to}`);

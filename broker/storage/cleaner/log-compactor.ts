@@ -2,8 +2,8 @@
  * Compacts the sealed segments below a log's high watermark, like Kafka's LogCleaner.
  *
  * A pass maps the keys of the dirty section to their latest offsets, as far as memory allows. It
- * then rewrites the segments in groups, oldest first, and swaps each group in once it is flushed. An
- * interrupted pass leaves a valid log, and the next one starts from the last cleaner checkpoint.
+ * then rewrites the segments in groups, oldest first, and swaps each group in once it is flushed.
+ * An interrupted pass leaves a valid log, and the next one starts from the last cleaner checkpoint.
  *
  * Scanning and rewriting run outside the log's operation queue, so truncation and deletion do not
  * wait for a pass. A pass gives up if it finds that its segments have changed.
@@ -254,8 +254,9 @@ class Compaction {
   }
 
   /**
-   * Returns the base offsets of the batches in the producer state at `end`, or at a snapshot between
-   * there and the high watermark. Their headers must survive for replay to work (rule B6.4).
+   * Returns the base offsets of the batches in the producer state at `end`, or at a snapshot
+   * between there and the high watermark. Their headers must survive for replay to work (rule
+   * B6.4).
    */
   async #findRememberedBatches(segments: SegmentSet, end: number): Promise<ReadonlySet<number>> {
     const context = this.#context;
@@ -337,7 +338,7 @@ class Compaction {
     return isSwapped;
   }
 
-  /** After a truncation, segments of the same offsets and size may hold other, unflushed records. */
+  /** After a truncation, segments of the same offsets and size may hold new, unflushed records. */
   get #isStale(): boolean {
     return this.#log.isClosed || this.#log.generation !== this.#generation;
   }

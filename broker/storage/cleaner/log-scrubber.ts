@@ -111,7 +111,7 @@ export class LogScrubber {
     return { at, path, position: end.position, reason: end.reason ?? 'unexpected end of file' };
   }
 
-  /** Rescans a file and copies its corrupt part. Unthrottled, because it blocks other operations. */
+  /** Rescans a file and copies its corrupt part. Unthrottled, as it blocks other operations. */
   async #confirm(log: PartitionLog, suspect: StableFile): Promise<FoundDamage | undefined> {
     if (log.isClosed) return undefined;
     const files = stableFiles(log, await this.#listFiles(log));

@@ -238,7 +238,8 @@ const emptyRing: readonly number[] = Array.from({ length: ringSize * fieldsPerBa
 
 /**
  * The recent batches of one producer in one epoch (rule B6.2). Stored as plain numbers and updated
- * in place: with many partitions, per-batch objects would live long enough to be promoted by the GC.
+ * in place: with many partitions, per-batch objects would live long enough to be promoted by the
+ * GC.
  */
 class KnownProducer {
   readonly producerId: number;

@@ -84,7 +84,7 @@ export class Checkpointer {
     }
   }
 
-  /** Also counts this round. Logs that were not written to are cheap to reload, so always qualify. */
+  /** Also counts this round. Logs without writes are cheap to reload, so they always qualify. */
   #chooseLogsToUnload(): Set<PartitionLog> {
     const chosen = new Set<PartitionLog>();
     const { maxLoadedLogs } = this.#context.limits;

@@ -85,7 +85,7 @@ export class LogFiles {
     return SegmentSet.load(segmentContext(this.#context, log.key), files, end);
   }
 
-  /** Calls `action` while no load is in flight. A failed load may be retried at once, hence the loop. */
+  /** Calls `action` while no load is in flight. Loops, as a failed load may be retried at once. */
   async whenNotLoading(action: () => void): Promise<void> {
     let awaited: Promise<SegmentSet> | undefined;
     while (this.#loading !== awaited) {

@@ -10,7 +10,7 @@
  * - `writtenEnd` and `storedEnd` are batch boundaries at or below the log end offset.
  * - A batch stays in memory until it is both written and stored.
  * - No write or flush of this log is in flight during an `exclusive` task.
- * - The segment never rolls below `storedEnd`, since the journal has fixed those batches' positions.
+ * - The segment never rolls below `storedEnd`, as the journal has fixed those batches' positions.
  */
 import type { Offset } from '../../../proto/model/offset.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
@@ -362,8 +362,9 @@ export class LogWriter implements FlushTarget {
   }
 
   /**
-   * Truncates the file back to its last whole batch. Unacknowledged batches are discarded, but those
-   * that the journal has stored cannot be: a full disk is then retried, and other errors are fatal.
+   * Truncates the file back to its last whole batch. Unacknowledged batches are discarded, but
+   * those that the journal has stored cannot be: a full disk is then retried, and other errors are
+   * fatal.
    */
   async #onWriteFailed(error: unknown, active: ActiveSegment | undefined): Promise<void> {
     // A journal write in flight may yet store these batches.
@@ -375,8 +376,8 @@ export class LogWriter implements FlushTarget {
     const shouldRetry = isAcknowledged && isFull && !this.#log.isClosed;
     this.#hasFailed = !shouldRetry;
     if (this.#log.isAbandoned) return;
-    // Report this before awaiting: the journal no longer waits for this log, and could drop the only
-    // copy of the batches.
+    // Report this before awaiting: the journal no longer waits for this log, and could drop the
+    // only copy of the batches.
     if (isAcknowledged && !shouldRetry) this.#context.onFatal(error);
     try {
       await active?.discardPartialWrite(this.#context);

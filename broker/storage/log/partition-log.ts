@@ -641,15 +641,16 @@ export class PartitionLog {
   async #repair(code: LogFailure['code'], end: Offset, generation: number): Promise<void> {
     // A truncation queued earlier has already resynchronized memory, possibly below `end`.
     if (this.#generation !== generation || this.#isClosed) return;
-    // The files do not match the metadata. A truncation fixes that, or recovery at the next startup.
+    // The files do not match the metadata. A truncation fixes that, or recovery at the next
+    // startup.
     if (code === 'DAMAGED_LOG') return this.#markActive();
     // Nothing is flushed after a fatal error, so resuming would count unflushed bytes as stored.
     if (code === 'STORAGE_ERROR') return;
     await this.#writer.exclusive(async () => {
       const segments = await this.segments();
       await this.#writer.flushFiles();
-      // A journal block whose write failed may still be intact, and redoing it would overwrite newer
-      // batches. Everything is now flushed in place, so fence off all existing blocks.
+      // A journal block whose write failed may still be intact, and redoing it would overwrite
+      // newer batches. Everything is now flushed in place, so fence off all existing blocks.
       this.#metadata.recoveryPoint = segments.end;
       this.#metadata.journalFence = this.#context.journal.nextSequence;
       await this.saveMetadata();
@@ -906,7 +907,8 @@ export class PartitionLog {
     const snapshot = this.#loadProducers()?.snapshot(this.#logEndOffset);
     await this.#writer.waitForWritten(this.#logEndOffset, mode === 'unload' ? 'wait' : 'give-up');
     // Pick the point before flushing, to keep it close to the snapshot. Recovery replays producers
-    // from the snapshot, and finds a batch below the point only by scanning its segment from the start.
+    // from the snapshot, and finds a batch below the point only by scanning its segment from the
+    // start.
     const recoveryPoint = segments.end;
     const flush = (): Promise<void> => this.#writer.flushInPlace();
     if (rules.flushesBelowPoint) await (flushLimit?.run(flush) ?? flush());

@@ -1,6 +1,6 @@
 /**
- * Snappy as Kafka's clients use it, in two forms. Raw: one block, which starts with its decompressed
- * length. Framed by the Java library (xerial):
+ * Snappy as Kafka's clients use it, in two forms. Raw: one block, which starts with its
+ * decompressed length. Framed by the Java library (xerial):
  *
  * | bytes | field                                                  |
  * |------:|--------------------------------------------------------|

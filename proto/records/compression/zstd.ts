@@ -90,8 +90,8 @@ interface ZstdFrame {
 }
 
 /**
- * Measures the single frame in `bytes` without decompressing it. Java clients omit the content size,
- * in which case the blocks give an upper bound.
+ * Measures the single frame in `bytes` without decompressing it. Java clients omit the content
+ * size, in which case the blocks give an upper bound.
  *
  * | bytes      | field                                                                    |
  * |-----------:|--------------------------------------------------------------------------|
