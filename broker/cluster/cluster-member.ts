@@ -14,7 +14,7 @@ import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { ClusterTime } from './cluster-time.ts';
+import type { ClusterTime } from './cluster-time.ts';
 import { ControllerLinks } from './controller-links.ts';
 import { MembershipDriver, type MembershipListener } from './membership-driver.ts';
 import { type ImageChange, MetadataFollower } from './metadata-follower.ts';

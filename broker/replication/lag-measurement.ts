@@ -12,7 +12,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import { behindSinceMs } from './core/lag.ts';
 import type { PartitionState } from './core/state.ts';
 import type { Additions } from './replica.ts';
-import { ReplicaLog } from './replica-log.ts';
+import type { ReplicaLog } from './replica-log.ts';
 
 export interface ReplicaProgress {
   readonly nodeId: NodeId;

@@ -19,7 +19,7 @@ import { type BatchHeader, stampBatch } from '../../proto/records/batch-header.t
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
 import type { LogFailure, PartitionLog } from '../storage/log/partition-log.ts';
-import { ControllerChannel } from './controller-channel.ts';
+import type { ControllerChannel } from './controller-channel.ts';
 import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './core/effects.ts';
 import type { Input } from './core/inputs.ts';
 import { isFollowerBehindLogStart, joinWindowMs } from './core/joining.ts';
@@ -48,7 +48,7 @@ import { TransferTracker } from './leader/transfer-tracker.ts';
 import type { Leadership, Partition, ProduceOptions } from './partition.ts';
 import type { Additions, LogSubscriber, Replica, ReplicatedBatches } from './replica.ts';
 import { ReplicaLog, type ReplicaLogListener } from './replica-log.ts';
-import { ReplicationStreams } from './replication-streams.ts';
+import type { ReplicationStreams } from './replication-streams.ts';
 
 /** The broker-wide services that a replica uses. `ReplicaRuntime` implements them. */
 export interface ReplicaNode {

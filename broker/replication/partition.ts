@@ -10,7 +10,7 @@ import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { ProduceResult } from './core/effects.ts';
 import type { ReadRequest, ReadVerdict } from './core/reading.ts';
 import type { FollowerLag, ReplicaProgress } from './lag-measurement.ts';
-import { ReplicaLog } from './replica-log.ts';
+import type { ReplicaLog } from './replica-log.ts';
 
 export interface Partition {
   readonly topicId: TopicId;

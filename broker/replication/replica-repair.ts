@@ -16,7 +16,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
-import { LogDirectory } from '../storage/log-directory.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
 import { agreedEpoch } from './core/verified-epoch.ts';
 import type { PartitionDriver } from './partition-driver.ts';

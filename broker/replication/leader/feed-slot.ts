@@ -20,7 +20,7 @@ import {
   offset,
 } from '../../../proto/model/offset.ts';
 import { Queue } from '../../../proto/model/queue.ts';
-import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
+import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import { baseOffsetOf } from '../batch-offsets.ts';
 import type { LogSubscriber, Replica } from '../replica.ts';

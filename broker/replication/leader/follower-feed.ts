@@ -24,7 +24,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
-import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
+import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { OpenResponse, RespondToOpen } from '../core/effects.ts';
 import type { Replica, ReplicaLookup } from '../replica.ts';

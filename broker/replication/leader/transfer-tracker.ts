@@ -7,7 +7,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import { waitsToLead } from '../core/roles.ts';
 import type { Replica } from '../replica.ts';
-import { ReplicationStreams } from '../replication-streams.ts';
+import type { ReplicationStreams } from '../replication-streams.ts';
 
 /**
  * How long a leader blocks appends for its successor. It is shorter than the controller's timeout,

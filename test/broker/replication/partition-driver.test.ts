@@ -158,7 +158,10 @@ describe('PartitionDriver with a read beyond the log end', () => {
   it('waits instead of failing after a stall, since a new leader may have written there', async () => {
     const { driver, stall } = await startManagedLeader();
     const step = () => createReader(driver, { offset: offset(5) }).step(stepLimits);
-    expect(step()).toMatchObject({ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } });
+    expect(step()).toMatchObject({
+      kind: 'failed',
+      data: { failure: { code: 'OFFSET_OUT_OF_RANGE' } },
+    });
     stall();
     expect(step()).toEqual({ kind: 'wait', isBehind: true });
   });
@@ -171,7 +174,9 @@ describe('PartitionDriver with a read beyond the log end', () => {
     const woken: unknown[] = [];
     driver.onceChanged(() => woken.push(step()));
     driver.step({ kind: 'transfer-cancelled' });
-    expect(woken).toMatchObject([{ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } }]);
+    expect(woken).toMatchObject([
+      { kind: 'failed', data: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } },
+    ]);
   });
 });
 
