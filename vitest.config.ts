@@ -30,7 +30,7 @@ const searches = [
   'test/proto/records/open-batch.test.ts',
   'test/scenario/raft/randomized.test.ts',
   'test/scenario/replication/randomized.test.ts',
-  'test/sim/cluster/*.test.ts',
+  'test/sim/cluster/simulate.test.ts',
   'test/sim/quorum/simulate.test.ts',
   'test/sim/scenarios/*.test.ts',
 ];

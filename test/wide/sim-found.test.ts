@@ -1,20 +1,23 @@
-/** Seeds that once failed. The defects have tests of their own too: a change of timing gives a seed another story. */
+/**
+ * Seeds that once failed. Each bug also has its own test, since timing changes alter what a seed
+ * does.
+ */
 import { expect, it } from 'vitest';
 import { nothingLeftOut } from '../sim/cluster/reduction.ts';
 import { simulateCluster } from '../sim/cluster/simulate.ts';
 
 it.each([
-  [2301, 'the answer to the proposal of another partition'],
-  [2897, 'the same, and sends that waited for ever'],
-  [741, 'a replica that was moved away and back, whose stream its leader took for an old one'],
+  [2301, 'a proposal response applied to the wrong partition'],
+  [2897, 'a misrouted proposal response that left sends hanging'],
+  [741, 'the stream of a re-added replica mistaken for its old one'],
   [2345, 'a compacted log that was copied twice'],
-  [2485, 'a writer that had not found the cluster yet'],
-  [3244, 'a partition that waits, and had not been told of yet'],
-  [593, 'a member of a group whose coordinator stood still and kept it, and which waited for ever'],
-  [1113, 'a reader whose question was on a connection that had met a machine without power'],
-  [3473, 'a second disk that was lost before anybody had noticed the first'],
+  [2485, 'a writer that had not connected yet'],
+  [3244, 'a halted partition that was not logged yet'],
+  [593, 'a group member stuck on a paused coordinator'],
+  [1113, 'a read stuck on a connection to a powered-off node'],
+  [3473, 'a second disk loss before the first was detected'],
 ])(
-  'seed %i, which found %s',
+  'regression seed %i: %s',
   async (seed) => {
     const { violation } = await simulateCluster(seed);
     expect(violation).toBeUndefined();
@@ -22,13 +25,13 @@ it.each([
   120_000,
 );
 
-it('seed 348 without its fifth fault, which found a partition that waits after a last power loss', async () => {
+it('regression seed 348 without fault 5: a partition halted by a final power loss', async () => {
   const reduction = { ...nothingLeftOut, faults: [1, 2, 3, 4, 6] };
   const { violation } = await simulateCluster(348, { reduction });
   expect(violation).toBeUndefined();
 }, 120_000);
 
-it('seed 950148 going back, which found a replica that is killed when it was just filled again', async () => {
+it('regression seed 950148 with --going-back: a replica killed just after its repair', async () => {
   const { violation } = await simulateCluster(950_148, { variants: ['going-back'] });
   expect(violation).toBeUndefined();
 }, 120_000);

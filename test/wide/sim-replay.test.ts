@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { simulateCluster } from '../sim/cluster/simulate.ts';
 
-describe('a seed of a whole cluster', () => {
-  it('gives the same trace each time it is run', async () => {
+describe('cluster simulation replay', () => {
+  it('produces the same trace for the same seed', async () => {
     for (const seed of [20, 21]) {
       const first = await simulateCluster(seed);
       const second = await simulateCluster(seed);

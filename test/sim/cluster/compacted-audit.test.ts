@@ -2,13 +2,18 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Ledger, type SendOutcome, type SentRecord } from './clients/ledger.ts';
 import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 
-describe('the audit of a compacted log', () => {
+describe('auditCompacted', () => {
   let ledger: Ledger;
 
-  const sent = (number: number, key: string, fate: SendOutcome = 'in-flight'): SentRecord => {
+  const sent = (number: number, key: string, outcome: SendOutcome = 'in-flight'): SentRecord => {
     const value = `1-${number}`;
-    const one = { value, partitionKey: 't/0', key, writer: 1, number, acks: 'all' as const };
-    const record: SentRecord = { ...one, outcome: fate, offset: undefined, topicId: undefined };
+    const fields = { value, partitionKey: 't/0', key, writer: 1, number, acks: 'all' as const };
+    const record: SentRecord = {
+      ...fields,
+      outcome: outcome,
+      offset: undefined,
+      topicId: undefined,
+    };
     ledger.sent(record);
     return record;
   };
@@ -17,7 +22,7 @@ describe('the audit of a compacted log', () => {
     key,
     value: `1-${number}`,
   });
-  const judge = (...logs: KeyedRecord[][]): void =>
+  const audit = (...logs: KeyedRecord[][]): void =>
     auditCompacted(
       't/0',
       logs.map((found, index) => ({ node: index + 1, start: 0, found })),
@@ -31,12 +36,12 @@ describe('the audit of a compacted log', () => {
     sent(5, 'b', 'maybe-written');
   });
 
-  it('holds with the last of each key, whatever older ones are left', () => {
-    judge([at(2, 3, 'a'), at(3, 4, 'b')], [at(0, 1, 'a'), at(2, 3, 'a'), at(3, 4, 'b')]);
-    judge([at(2, 3, 'a'), at(4, 5, 'b')]);
+  it('passes when each key has its last record, whichever older ones remain', () => {
+    audit([at(2, 3, 'a'), at(3, 4, 'b')], [at(0, 1, 'a'), at(2, 3, 'a'), at(3, 4, 'b')]);
+    audit([at(2, 3, 'a'), at(4, 5, 'b')]);
   });
 
-  it('misses no key below the start of a log, and every one from there on', () => {
+  it('requires only the keys at or above the log start offset', () => {
     const whole = { node: 2, start: 0, found: [at(2, 3, 'a'), at(3, 4, 'b')] };
     const from = (start: number) => () =>
       auditCompacted('t/0', [{ node: 1, start, found: [at(3, 4, 'b')] }, whole], ledger);
@@ -56,15 +61,15 @@ describe('the audit of a compacted log', () => {
     ],
     ['acknowledged at 2', [[at(7, 3, 'a'), at(8, 4, 'b')]]],
     ['order', [[at(3, 4, 'b'), at(4, 2, 'b')]]],
-    ['nobody sent', [[at(2, 9, 'a')]]],
-    ['nobody sent', [[at(2, 3, 'b')]]],
-  ])('%s: a violation', (what, logs) => {
-    if (what === 'order') ledger.guaranteed.length = 0;
-    expect(() => judge(...logs)).toThrow(what);
+    ['never sent', [[at(2, 9, 'a')]]],
+    ['never sent', [[at(2, 3, 'b')]]],
+  ])('reports "%s"', (message, logs) => {
+    if (message === 'order') ledger.guaranteed.length = 0;
+    expect(() => audit(...logs)).toThrow(message);
   });
 
-  it('a record that was refused: a violation', () => {
+  it('fails when the log holds a rejected record', () => {
     sent(6, 'a', 'not-written');
-    expect(() => judge([at(2, 3, 'a'), at(3, 4, 'b'), at(6, 6, 'a')])).toThrow('refused');
+    expect(() => audit([at(2, 3, 'a'), at(3, 4, 'b'), at(6, 6, 'a')])).toThrow('rejected');
   });
 });

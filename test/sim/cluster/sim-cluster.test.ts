@@ -5,25 +5,25 @@ import { World } from '../world.ts';
 import { SimCluster } from './sim-cluster.ts';
 import { drawClusterSwarm } from './swarm.ts';
 
-describe('a partition without a leader waits for an operator', () => {
+describe('SimCluster.hasHalted', () => {
   const swarm = drawClusterSwarm(new SeededRandom(1));
   const cluster = new SimCluster(new World(1), swarm);
-  const round = { leader: undefined, isr: [], elr: nodes(1), semiSyncMembers: nodes(1, 2, 3) };
+  const leaderless = { leader: undefined, isr: [], elr: nodes(1), semiSyncMembers: nodes(1, 2, 3) };
 
-  it('when nobody is left in its sets', () => {
-    expect(cluster.hasHalted(state([1, 2, 3], { ...round, elr: [] }))).toBe(true);
-    expect(cluster.hasHalted(state([1, 2, 3], round))).toBe(false);
+  it('is true when the ISR and ELR are empty', () => {
+    expect(cluster.hasHalted(state([1, 2, 3], { ...leaderless, elr: [] }))).toBe(true);
+    expect(cluster.hasHalted(state([1, 2, 3], leaderless))).toBe(false);
   });
 
-  it('when the suspects may be the only ones that have a record of semi-sync', () => {
-    const lost = { ...round, semiSyncReplicas: 2 };
+  it('is true when suspects may hold the only copies of a semi-sync record', () => {
+    const lost = { ...leaderless, semiSyncReplicas: 2 };
     expect(cluster.hasHalted(state([1, 2, 3], { ...lost, suspects: nodes(2) }))).toBe(false);
     expect(cluster.hasHalted(state([1, 2, 3], { ...lost, suspects: nodes(2, 3) }))).toBe(true);
   });
 
-  it('beyond the budget when any holder is lost', () => {
+  it('is true in over-budget runs when any semi-sync member is suspect', () => {
     const beyond = new SimCluster(new World(1), { ...swarm, isOverBudget: true });
-    const lost = { ...round, semiSyncReplicas: 2, suspects: nodes(2) };
+    const lost = { ...leaderless, semiSyncReplicas: 2, suspects: nodes(2) };
     expect(beyond.hasHalted(state([1, 2, 3], lost))).toBe(true);
   });
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { runSeeds } from '../runner/seed-pool.ts';
 
-it('a cluster under faults keeps every promise and comes to rest, for seeds 1 to 4', async () => {
+it('cluster simulation keeps all invariants and converges for seeds 1 to 4', async () => {
   const reached = await runSeeds(1, 4, { workers: 1 });
   for (const level of ['all', 'semi-sync', 'leader'])
     expect(reached.get(`ack ${level}`)).toBeGreaterThan(100);
