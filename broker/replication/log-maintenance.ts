@@ -318,10 +318,24 @@ export class LogMaintenance {
   }
 }
 
-/** A repair needs a leader and another in-sync replica, which may be missing during restarts. */
-export function hasRepairSource({ state: { self, metadata } }: PartitionDriver): boolean {
+/**
+ * Whether another replica can supply the committed records if this one becomes suspect. A sole
+ * survivor has no such source, and keeps serving its intact records.
+ *
+ * A live ELR member counts, because the corruption may be what keeps it from joining the ISR.
+ */
+export function hasRepairSource(driver: PartitionDriver): boolean {
+  const { self, metadata } = driver.state;
   if (metadata === undefined) return true;
-  return metadata.leader !== undefined && metadata.isr.some((node) => node !== self);
+  const { leader, replicas, isr, elr } = metadata;
+  if (leader !== undefined && isr.some((node) => node !== self)) return true;
+  // A running replica can await the election's outcome. A failed one sends no report until it is
+  // reopened as suspect, and the election may be waiting for that report.
+  if (leader === undefined && !hasFailedLog(driver)) return false;
+  return replicas.some(
+    ({ nodeId, isEligible }) =>
+      nodeId !== self && isEligible && (isr.includes(nodeId) || elr.includes(nodeId)),
+  );
 }
 
 /** True if every replica is in sync and so has all tombstones below the high watermark. */

@@ -195,7 +195,7 @@ export class ReplicaManager {
     this.#drivers.delete(logName(driver));
   }
 
-  /** Starts a repair. Without another in-sync replica, keeps serving the intact records instead. */
+  /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
   async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
     const { topicId, partition } = driver;
     const hasOthers = hasRepairSource(driver);

@@ -14,8 +14,8 @@ export interface PartitionMetadata {
   /** The committed ISR. It includes the leader, if there is one. */
   readonly isr: readonly NodeId[];
   /**
-   * The eligible leader replicas. Only a suspect replica reads this, to look for itself. A leader
-   * cannot know whether its copy is current, and relies on rule B1.2 instead.
+   * The eligible leader replicas. Only a suspect or corrupt replica reads this. A leader cannot
+   * know whether its copy is current, and relies on rule B1.2 instead.
    */
   readonly elr: readonly NodeId[];
   /** Every replica that may hold a record acknowledged at `semi-sync`. Empty if that is unused. */

@@ -193,7 +193,7 @@ export class WatermarkChecker implements ReplicaChecker {
 }
 
 /** Whether the replica's stored records are guaranteed to survive a restart. */
-type Survives = (replica: SeenReplica) => boolean;
+type Survives = (replica: SeenReplica, reopened: SeenReplica) => boolean;
 
 /**
  * Checks that a replica never truncates below its high watermark, except after an unclean election
@@ -222,7 +222,7 @@ export class TruncationChecker implements ReplicaChecker {
         'truncation',
         `node ${node} truncated ${partitionKey} to ${end}, below its high watermark ${before.watermark}`,
       );
-    if (earlier === undefined || end >= earlier.stored || !this.#survives(earlier)) return;
+    if (earlier === undefined || end >= earlier.stored || !this.#survives(earlier, replica)) return;
     throw new Violation(
       'stored-survives',
       `node ${node} reopened ${partitionKey} with end offset ${end}, but process ${earlier.start} had stored ${earlier.stored}`,

@@ -57,7 +57,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
     cluster.image.topics.get(replica.driver.topicId)?.settings.flush !== 'os';
   const compacts = ({ driver }: SeenReplica): boolean =>
     cluster.image.topics.get(driver.topicId)?.settings.compacts === true;
-  const survives = (replica: SeenReplica): boolean => {
+  const survives = (replica: SeenReplica, reopened: SeenReplica): boolean => {
     const { partitionKey, node: id, boot, disk } = replica;
     const node = cluster.node(id);
     const wasMoved = metadata.takeMoved(partitionKey, id);
@@ -67,6 +67,8 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
     // Data refetched after corruption is truncated again if the process ends before it has caught
     // up.
     if (wasMoved || isRecopied || replica.driver.log.isDamaged) return false;
+    // Recovery skips idle logs, so injected damage may be found only at a later restart.
+    if (node?.hasDamagedDisk === true && reopened.driver.log.isDamaged) return false;
     return node?.disks === disk && (node.boots === boot || isFlushed(replica));
   };
   const isRegistered = ({ node, start, driver }: SeenReplica): boolean =>

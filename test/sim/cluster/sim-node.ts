@@ -55,6 +55,7 @@ export class SimNode {
   #clock: VirtualClock | undefined;
   #boots = 0;
   #disks = 0;
+  #damagedDisk: number | undefined;
   #slowMs = 0;
 
   constructor(world: World, rpc: MemoryRpcNetwork, options: SimNodeOptions) {
@@ -103,6 +104,11 @@ export class SimNode {
   /** Incremented whenever the disk is replaced or damaged. */
   get disks(): number {
     return this.#disks;
+  }
+
+  /** Whether log tails were damaged on the current disk. */
+  get hasDamagedDisk(): boolean {
+    return this.#damagedDisk === this.#disks;
   }
 
   get isVoter(): boolean {
@@ -160,6 +166,7 @@ export class SimNode {
   /** Damages the end of every log while the node is down. It counts as a loss of storage. */
   damageLogTails(kind: TailDamage): void {
     this.#disks++;
+    this.#damagedDisk = this.#disks;
     this.#note(`log tails damaged: ${kind}`);
     damageLogTails(this.disk, kind);
   }

@@ -29,6 +29,64 @@ async function damagedLeaderReturns(acks: Acks, damage: TailDamage, config = {})
   return scene;
 }
 
+/**
+ * Damages a leader's log below its checkpoint, where recovery does not look, and restarts it. Its
+ * followers stay down. They lack the last record, so the damaged log is the longest.
+ */
+async function damageBelowCheckpoint(acks: Acks, damage: TailDamage) {
+  const scene = await replicatedTopic({
+    'segment.bytes': damage === 'missing segment' ? '4096' : '65536',
+  });
+  const { time, leader, follower, laggard, send } = scene;
+  await send(padded('first'), acks);
+  laggard.kill();
+  await send(padded('precious'), acks);
+  await time.advance(1_000);
+  follower.kill();
+  await send('unreplicated', 'leader');
+  await time.advance(20_000);
+  leader.kill();
+  leader.damageLogTails(damage);
+  leader.start();
+  await time.advance(1_000);
+  return scene;
+}
+
+describe('a leader whose log is damaged below the last checkpoint', () => {
+  describe.each(['all', 'semi-sync'] as const)('at acks=%s', (acks) => {
+    it.each(tailDamageKinds)('is repaired from an ELR member after a %s', async (damage) => {
+      const scene = await damageBelowCheckpoint(acks, damage);
+      const { time, cluster, follower, laggard, send, readAll } = scene;
+      follower.start();
+      laggard.start();
+      await time.advance(2_000);
+      await send('second', acks);
+      await time.advance(60_000);
+      const values = (await readAll()).map((value) => value.trim());
+      expect(values).toEqual(['first', 'precious', 'second']);
+      expect(cluster.isFullyReplicated).toBe(true);
+    });
+  });
+
+  it('reports in the election that follows a failed append', async () => {
+    const scene = await damageBelowCheckpoint('all', 'missing batch');
+    const { time, follower, leaderId, send } = scene;
+    follower.start();
+    await send('second', 'leader');
+    await time.advance(10_000);
+    expect(leaderId()).toBe(follower.id);
+  });
+
+  it('keeps leading while no ELR member is up', async () => {
+    const { time, leader, follower, leaderId } = await damageBelowCheckpoint('all', 'flipped bit');
+    follower.start();
+    await time.runUntil(() => leaderId() === leader.id, 5_000);
+    follower.kill();
+    await time.advance(200_000);
+    expect(leaderId()).toBe(leader.id);
+  });
+});
+
 describe('a replica that lost the end of its log in a crash', () => {
   describe.each(['all', 'semi-sync'] as const)('at acks=%s', (acks) => {
     it.each(tailDamageKinds)('loses no acknowledged record after a %s', async (damage) => {
