@@ -2,8 +2,8 @@
  * How long a steady producer goes without an acknowledgement when its leader is killed or stopped. The node
  * comes back before the next trial.
  */
-import { leaderWithIsr, partitionInfo } from '../../test/support/cluster-view.ts';
-import { SteadyWriter } from '../../test/support/steady-writer.ts';
+import { partitionInfo, waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { KafkaCluster } from '../peers/kafka-cluster.ts';
 import { SteadyKafkaProducer } from '../peers/kafka-steady.ts';
 import type { PeerProcess } from '../peers/peer-process.ts';
@@ -35,7 +35,7 @@ export async function ourGap({ ours }: Systems, fault: Fault): Promise<number> {
     if (fault === 'SIGKILL') node.start();
     else node.resume();
     await node.ready();
-    await leaderWithIsr(ours.client, place, 3);
+    await waitForLeader(ours.client, place, 3);
     return gap;
   });
 }

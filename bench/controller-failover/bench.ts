@@ -5,8 +5,8 @@
 import { connect } from '../../client/index.ts';
 import { snapshotSizes } from '../../controller/raft/timing.ts';
 import {
-  type ControllerScene,
   killTrial,
+  type TrialContext,
   transferTrial,
 } from '../../test/support/controller-trials.ts';
 import { type MetadataHistory, MetadataWriter } from '../../test/support/metadata-writer.ts';
@@ -42,7 +42,7 @@ const changeBytesMax = 400;
 const changesMax = Math.floor(snapshotSizes.trailingBytes / changeBytesMax);
 
 interface Trials {
-  readonly run: (scene: ControllerScene) => Promise<number>;
+  readonly run: (scene: TrialContext) => Promise<number>;
   readonly wanted: number;
   readonly gapsMs: number[];
 }
@@ -96,7 +96,7 @@ async function inNewCluster(
     const histories = writers.map(({ history }) => history);
     const changes = (): number =>
       histories.reduce((sum, { set, created }) => sum + set.length + created.length, 0);
-    const scene: ControllerScene = { cluster, client, writers, progress: context.progress };
+    const scene: TrialContext = { cluster, client, writers, progress: context.progress };
     for (let trials = next(); trials !== undefined && changes() < changesMax; trials = next())
       trials.gapsMs.push(await trials.run(scene));
     await Promise.all(writers.map((writer) => writer.stop()));

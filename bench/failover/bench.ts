@@ -2,10 +2,11 @@
  * How long a producer goes without an acknowledgement when the leader is killed, hangs or hands over,
  * and what becomes of its records.
  */
+
+import { readReplica } from '../../broker/testing/cluster-view.ts';
+import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { readReplica } from '../../test/support/cluster-view.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
-import { SteadyWriter } from '../../test/support/steady-writer.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
 import { percentile } from '../harness/statistics.ts';
 import { handOverTrial, killTrial, pauseTrial, place, restartAll, type Scene } from './trials.ts';

@@ -1,13 +1,14 @@
 /** One fault each: the cluster is whole before and after, and the longest gap in between is returned. */
-import type { Client } from '../../client/index.ts';
+
 import {
-  leaderWithIsr,
-  type PartitionPlace,
+  type PartitionRef,
   partitionInfo,
   until,
-} from '../../test/support/cluster-view.ts';
+  waitForLeader,
+} from '../../broker/testing/cluster-view.ts';
+import type { SteadyWriter } from '../../broker/testing/steady-writer.ts';
+import type { Client } from '../../client/index.ts';
 import type { ProcessCluster, ProcessNode } from '../../test/support/process-cluster.ts';
-import type { SteadyWriter } from '../../test/support/steady-writer.ts';
 
 export interface Scene {
   readonly cluster: ProcessCluster;
@@ -16,7 +17,7 @@ export interface Scene {
   readonly progress: (text: string) => void;
 }
 
-export const place: PartitionPlace = { topic: 'failover', partition: 0 };
+export const place: PartitionRef = { topic: 'failover', partition: 0 };
 const moveAttemptsMax = 3;
 
 /** Kills the leader's process, if asked for the one that is also the active controller. */
@@ -62,7 +63,7 @@ export async function restartAll(scene: Scene): Promise<number> {
       await node.kill('SIGTERM');
       node.start();
       await node.ready();
-      await leaderWithIsr(scene.client, place, 3);
+      await waitForLeader(scene.client, place, 3);
     }
     await scene.writer.waitForAcks(50);
   });
@@ -78,7 +79,7 @@ async function gapOver({ writer }: Scene, fault: () => Promise<void>): Promise<n
 /** The leader of a whole cluster that acknowledges steadily. */
 async function steadyLeader({ cluster, client, writer }: Scene): Promise<ProcessNode> {
   await Promise.all(cluster.nodes.map((node) => node.ready()));
-  const leader = await leaderWithIsr(client, place, 3);
+  const leader = await waitForLeader(client, place, 3);
   await writer.waitForAcks(200);
   return cluster.node(leader);
 }
@@ -86,7 +87,7 @@ async function steadyLeader({ cluster, client, writer }: Scene): Promise<Process
 /** A successor that answers after the round's grace loses to another replica: then it is asked for again. */
 async function moveTo({ client, progress }: Scene, node: number): Promise<void> {
   for (let attempt = 0; attempt < moveAttemptsMax; attempt++) {
-    await leaderWithIsr(client, place, 3);
+    await waitForLeader(client, place, 3);
     const before = await partitionInfo(client, place);
     if (before.leader === node) return;
     await client.admin.elect(place, { leader: node });

@@ -4,7 +4,7 @@
  * the files of his last round would pay for it in the next, and the other contender would not.
  */
 import { readdir } from 'node:fs/promises';
-import { until } from '../../test/support/cluster-view.ts';
+import { until } from '../../broker/testing/cluster-view.ts';
 
 const goneWithinMs = 120_000;
 

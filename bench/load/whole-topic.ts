@@ -1,5 +1,5 @@
+import { until } from '../../broker/testing/cluster-view.ts';
 import type { Client, TopicSpec } from '../../client/index.ts';
-import { until } from '../../test/support/cluster-view.ts';
 
 const wholeWithinMs = 120_000;
 

@@ -1,6 +1,7 @@
 /** Our side: three node processes, a fresh topic of one partition for each round, one raw client. */
+
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { leaderWithIsr } from '../../test/support/cluster-view.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import { filesGone } from '../harness/removed-files.ts';
 import { warmMemory } from '../harness/warm-memory.ts';
@@ -43,7 +44,7 @@ export class ClusterRounds {
       replicationFactor: 3,
       config: { flush },
     });
-    const leader = await leaderWithIsr(this.client, { topic, partition: 0 }, 3);
+    const leader = await waitForLeader(this.client, { topic, partition: 0 }, 3);
     await warmMemory(this.cluster.directory, 3 * count * batchBytes);
     const followers = this.cluster.nodes.filter(({ id }) => id !== leader);
     const cpuFor = cpuFromNow(this.#producer, [this.cluster.node(leader), ...followers]);

@@ -2,8 +2,9 @@
  * Memory of the nodes while those who should take bytes do not: consumers that have asked for a lot and
  * read nothing, and a follower whose process is stopped. A producer fills every queue meanwhile.
  */
+
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
-import { leaderWithIsr } from '../../test/support/cluster-view.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import { rssAnonMegabytes } from '../harness/process-usage.ts';
 import { startRawClient } from './raw-client-process.ts';
@@ -33,7 +34,7 @@ export async function measureStalled(
       replicationFactor: 3,
       config: { flush: 'os' },
     });
-    const leader = await leaderWithIsr(client, place, 3);
+    const leader = await waitForLeader(client, place, 3);
     const address = cluster.node(leader).grpc;
     for (let index = 0; index < consumers; index++)
       await consumer.ask({ kind: 'stall', address, topicId });

@@ -1,7 +1,6 @@
 /**
- * One run: real processes behind proxies, on disks that forget what was not flushed and can be spoiled;
- * clients of three levels; faults from a seed; then everything heals, every replica is read to its end, the
- * nodes stop, the history is judged and the files are audited.
+ * One chaos run: start a cluster, inject faults under load, heal, then verify the client history
+ * and the segment files.
  */
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,36 +8,36 @@ import { fileURLToPath } from 'node:url';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
-import { replicasEach, whole } from './faults/whole.ts';
-import { auditFiles, placesOf, readEverything } from './final-look.ts';
-import type { Anomaly, AnomalyName } from './history/anomaly.ts';
-import { type Judgement, judgeHistory, whyVacuous } from './history/judge-history.ts';
+import { replicationFactor, waitUntilHealthy } from './faults/fault.ts';
+import { auditFiles, listAssignments, readAllReplicas } from './final-checks.ts';
+import type { Anomaly, AnomalyName } from './history/checker.ts';
+import { checkHistory, type HistoryReport, inconclusiveReason } from './history/checker.ts';
 import type { Operation } from './history/operation.ts';
-import { heal, type StrikeReport, strike } from './strike.ts';
+import { heal, type InjectionReport, injectFaults } from './injector.ts';
 import { ChaosProducer, ChaosReader } from './workload.ts';
 
 export interface ChaosOptions {
   readonly seed: string;
   readonly minutes: number;
-  readonly tell: (line: string) => void;
-  /** Only these kinds of faults. */
+  readonly log: (line: string) => void;
+  /** Restricts the run to these faults. */
   readonly only?: readonly string[];
-  /** Where the nodes' files and the history are copied to if something is wrong. */
+  /** If the run fails, the nodes' files and the history are copied to this directory. */
   readonly keep?: string;
 }
 
-export interface ChaosVerdict extends StrikeReport {
-  readonly judgement: Judgement;
-  /** Everything that is wrong, a sentence each; empty for a run that passed. */
-  readonly faults: readonly string[];
+export interface ChaosResult extends InjectionReport {
+  readonly report: HistoryReport;
+  /** Empty if the run passed. */
+  readonly violations: readonly string[];
 }
 
-/** One more than a partition has replicas, so that those can move. */
-const nodes = replicasEach + 1;
+/** One more than the replication factor, so that partitions can be reassigned. */
+const nodes = replicationFactor + 1;
 const partitions = 2;
-const everyMs = 5;
+const intervalMs = 5;
 const levels: readonly Acks[] = ['all', 'semi-sync', 'leader'];
-/** A record acknowledged by the leader alone may go with it, and its offset be given to another. */
+/** With `acks=leader`, a record may be lost with its leader and its offset reused. */
 const allowedAtLeader: readonly AnomalyName[] = [
   'lost-write',
   'unseen',
@@ -50,48 +49,62 @@ const allowedAtLeader: readonly AnomalyName[] = [
   'lost-on-node',
 ];
 
-export async function runChaos(options: ChaosOptions): Promise<ChaosVerdict> {
-  const { minutes, tell } = options;
+export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
+  const { minutes, log } = options;
   const cluster = await startNodes();
   const history: Operation[] = [];
   try {
     const client = await connect({ brokers: cluster.brokers });
     await createTopics(client);
-    await whole(client);
+    await waitUntilHealthy(client);
     const clients = await startClients(cluster, (operation) => history.push(operation));
     const random = new SeededRandom(options.seed);
-    const struck = await strike({ cluster, client, random, minutes, tell, only: options.only });
-    tell('healing');
+    const injected = await injectFaults({
+      cluster,
+      client,
+      random,
+      minutes,
+      log,
+      only: options.only,
+    });
+    log('healing');
     heal(cluster);
-    const wrong = struck.stuckAt === undefined ? [] : [struck.stuckAt];
-    await whole(client).catch((caught: unknown) => wrong.push(`after healing: ${String(caught)}`));
+    const violations = injected.failure === undefined ? [] : [injected.failure];
+    await waitUntilHealthy(client).catch((caught: unknown) =>
+      violations.push(`after healing: ${String(caught)}`),
+    );
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    await Promise.all(clients.producers.map((one) => one.stop()));
-    const places = await placesOf(client);
-    wrong.push(...(await readEverything(client, places, history)));
-    await Promise.all(clients.readers.map((one) => one.stop()));
+    await Promise.all(clients.producers.map((producer) => producer.stop()));
+    const assignments = await listAssignments(client);
+    violations.push(...(await readAllReplicas(client, assignments, history)));
+    await Promise.all(clients.readers.map((reader) => reader.stop()));
     await client.close();
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
-    wrong.push(...auditFiles(cluster, places, history));
-    const judgement = judgeHistory(history);
-    wrong.push(...judgement.anomalies.filter(isForbidden).map(sentenceOf));
-    const vacuous = whyVacuous(judgement);
-    if (vacuous !== undefined) wrong.push(`the run proves nothing: ${vacuous}`);
-    if (wrong.length > 0 && options.keep !== undefined) keep(cluster, history, options.keep);
-    return { ...struck, judgement, faults: wrong };
+    violations.push(...auditFiles(cluster, assignments, history));
+    const report = checkHistory(history);
+    violations.push(...report.anomalies.filter(isForbidden).map(formatAnomaly));
+    const inconclusive = inconclusiveReason(report);
+    if (inconclusive !== undefined) violations.push(`inconclusive run: ${inconclusive}`);
+    if (violations.length > 0 && options.keep !== undefined)
+      saveArtifacts(cluster, history, options.keep);
+    return { ...injected, report, violations: violations };
   } finally {
     await cluster.stop();
   }
 }
 
-/** What the nodes stored and logged, and the history, for whoever wants to know what happened. */
-function keep(cluster: ProcessCluster, history: readonly Operation[], directory: string): void {
+/** Saves the nodes' data and logs and the client history for debugging. */
+function saveArtifacts(
+  cluster: ProcessCluster,
+  history: readonly Operation[],
+  directory: string,
+): void {
   cpSync(cluster.directory, directory, { recursive: true });
   const lines = history.map((operation) => `${JSON.stringify(operation)}\n`);
   writeFileSync(join(directory, 'history.jsonl'), lines.join(''));
 }
 
-/** Nodes that seal segments soon and search them often, so that damage is found while the run lasts. */
+/** Starts nodes that scrub quickly, so that corruption is detected within the run. */
 function startNodes(): Promise<ProcessCluster> {
   return ProcessCluster.start({
     nodes,
@@ -112,7 +125,7 @@ async function createTopics(client: Client): Promise<void> {
     await client.admin.createTopic({
       name: level,
       partitions,
-      replicationFactor: replicasEach,
+      replicationFactor,
       config: { 'segment.bytes': String(128 * 1024) },
     });
 }
@@ -127,13 +140,13 @@ async function startClients(
   record: (operation: Operation) => void,
 ): Promise<Clients> {
   const { brokers } = cluster;
-  const places = levels.flatMap((acks) =>
+  const assignments = levels.flatMap((acks) =>
     Array.from({ length: partitions }, (_, partition) => ({ topic: acks, acks, partition })),
   );
-  const options = places.map((place) => ({ ...place, brokers, everyMs, record }));
+  const options = assignments.map((place) => ({ ...place, brokers, intervalMs, record }));
   return {
-    producers: await Promise.all(options.map((one) => ChaosProducer.start(one))),
-    readers: await Promise.all(options.map((one) => ChaosReader.start(one))),
+    producers: await Promise.all(options.map((workload) => ChaosProducer.start(workload))),
+    readers: await Promise.all(options.map((workload) => ChaosReader.start(workload))),
   };
 }
 
@@ -141,6 +154,6 @@ function isForbidden({ partition, name }: Anomaly): boolean {
   return !(partition.startsWith('leader/') && allowedAtLeader.includes(name));
 }
 
-function sentenceOf({ name, partition, evidence }: Anomaly): string {
+function formatAnomaly({ name, partition, evidence }: Anomaly): string {
   return `${name} in ${partition}: ${evidence}`;
 }

@@ -1,6 +1,6 @@
 /**
- * The clients of a run: one producer and one reader for each partition, at it all the time, each with a
- * client of its own. What they do and are told becomes the history.
+ * The chaos workload: one producer and one reader per partition, each with its own client. They
+ * record every operation and its outcome in the history.
  */
 import { type Acks, type Client, connect, type Producer } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -11,11 +11,11 @@ export interface WorkloadOptions {
   readonly topic: string;
   readonly partition: number;
   readonly acks: Acks;
-  readonly everyMs: number;
+  readonly intervalMs: number;
   readonly record: (operation: Operation) => void;
 }
 
-/** The name under which a partition stands in the history. */
+/** The partition's key in the history. */
 export function partitionName(topic: string, partition: number): string {
   return `${topic}/${partition}`;
 }
@@ -26,7 +26,7 @@ export class ChaosProducer {
   readonly #producer: Producer;
   readonly #timer: NodeJS.Timeout;
   readonly #name: string;
-  #doubts = 0;
+  #indeterminateSends = 0;
   #sent = 0;
 
   private constructor(options: WorkloadOptions, client: Client) {
@@ -34,14 +34,14 @@ export class ChaosProducer {
     this.#client = client;
     this.#producer = client.producer({ acks: options.acks, deliveryTimeoutMs: 20_000 });
     this.#name = `producer-${partitionName(options.topic, options.partition)}`;
-    this.#timer = setInterval(() => void this.#send(), options.everyMs);
+    this.#timer = setInterval(() => void this.#send(), options.intervalMs);
   }
 
   static async start(options: WorkloadOptions): Promise<ChaosProducer> {
     return new ChaosProducer(options, await connect({ brokers: options.brokers }));
   }
 
-  /** Resolves when every send has its outcome. */
+  /** Stops sending and waits for in-flight sends to settle. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     await this.#producer.flush({ signal: AbortSignal.timeout(60_000) }).catch(() => undefined);
@@ -51,27 +51,27 @@ export class ChaosProducer {
 
   async #send(): Promise<void> {
     const { topic, partition, record } = this.#options;
-    const process = `${this.#name}-${this.#doubts}`;
+    const process = `${this.#name}-${this.#indeterminateSends}`;
     const value = `${this.#name}-${this.#sent++}`;
     const invokedMs = performance.now();
-    const tell = (outcome: Outcome, told: object = {}): void => {
+    const complete = (outcome: Outcome, receipt: object = {}): void => {
       const times = { invokedMs, completedMs: performance.now() };
       const name = partitionName(topic, partition);
-      record({ kind: 'send', process, partition: name, value, ...times, outcome, ...told });
+      record({ kind: 'send', process, partition: name, value, ...times, outcome, ...receipt });
     };
     try {
       const receipt = await this.#producer.send({ topic, partition, value });
-      tell('ok', { offset: Number(receipt.offset), leaderEpoch: receipt.leaderEpoch });
+      complete('ok', { offset: Number(receipt.offset), leaderEpoch: receipt.leaderEpoch });
     } catch (caught) {
       const { outcome } = HighwaterError.from(caught);
-      if (outcome === 'not-written') return tell('fail');
-      this.#doubts++;
-      tell('info');
+      if (outcome === 'not-written') return complete('fail');
+      this.#indeterminateSends++;
+      complete('info');
     }
   }
 }
 
-/** Follows a partition from its start, from any replica; a failed read goes on where it stood. */
+/** Tails a partition from offset 0 on the nearest replica, resuming after errors. */
 export class ChaosReader {
   readonly #options: WorkloadOptions;
   readonly #client: Client;
@@ -102,7 +102,7 @@ export class ChaosReader {
         await this.#follow();
       } catch (caught) {
         const { code } = HighwaterError.from(caught);
-        // What was read and is gone can only be at a level that allows it: read it anew.
+        // The log was truncated under the reader, which `acks=leader` allows. Start over.
         if (code === 'POSITION_LOST' || code === 'OFFSET_OUT_OF_RANGE') this.#restart();
         if (!signal.aborted) await new Promise((resolve) => setTimeout(resolve, 50));
       }

@@ -3,7 +3,7 @@
  * appears paused, depending on which operation hits the disk first.
  */
 import { expect, test } from 'vitest';
-import { leaderWithIsr, until } from '../support/cluster-view.ts';
+import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { expectLogsVerify, startDiskCluster } from './disk-cluster.ts';
 import { startProduceWorkload, topic } from './produce-workload.ts';
 
@@ -15,16 +15,16 @@ test('a leader with a frozen disk is replaced, and rejoins the ISR after the dis
   const partition = { topic, partition: 0 };
   const workload = await startProduceWorkload(fixture, 1);
   await workload.waitForAcks(50);
-  const node = cluster.node(await leaderWithIsr(client, partition, 3));
+  const node = cluster.node(await waitForLeader(client, partition, 3));
 
   await diskOf(node).freeze();
-  expect(await leaderWithIsr(client, partition, 2)).not.toBe(node.id);
+  expect(await waitForLeader(client, partition, 2)).not.toBe(node.id);
   await workload.waitForAcks(50);
 
   await diskOf(node).thaw();
   const restartIfExited = (): Promise<number> => {
     if (!node.isRunning) node.start();
-    return node.ready().then(() => leaderWithIsr(client, partition, 3));
+    return node.ready().then(() => waitForLeader(client, partition, 3));
   };
   await until(restartIfExited, () => true, 'the node is in sync again', 60_000);
   await workload.expectKept();

@@ -1,6 +1,7 @@
 /** A topic replicated to every node, with a continuous writer for each partition. */
-import { expectKept } from '../support/expect-kept.ts';
-import { SteadyWriter } from '../support/steady-writer.ts';
+
+import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
+import { expectReplicated } from '../support/expect-replicated.ts';
 import type { DiskCluster } from './disk-cluster.ts';
 
 export interface ProduceWorkload {
@@ -39,7 +40,7 @@ export async function startProduceWorkload(
       await Promise.all(writers.map((writer) => writer.stop()));
       await Promise.all(
         writers.map(({ history }, partition) =>
-          expectKept(client, { topic, partition }, { history, replicas }),
+          expectReplicated(client, { topic, partition }, { history, replicas }),
         ),
       );
     },

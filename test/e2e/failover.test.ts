@@ -1,11 +1,11 @@
 /** Smoke tests of failover. `test/wide` has the thorough ones. */
 import { describe, expect, it } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { connect } from '../../client/index.ts';
 import { valuesOf } from '../client/support/records.ts';
-import { leaderWithIsr } from '../support/cluster-view.ts';
-import { expectKept } from '../support/expect-kept.ts';
-import { SteadyWriter } from '../support/steady-writer.ts';
+import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';
 
 describe('failover', () => {
@@ -14,16 +14,16 @@ describe('failover', () => {
       const writer = new SteadyWriter(client, { topic: place.topic });
       await writer.waitForAcks(50);
       for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-        const leader = cluster.node(await leaderWithIsr(client, place, 3));
+        const leader = cluster.node(await waitForLeader(client, place, 3));
         await leader.kill(signal);
         await writer.waitForAcks(50);
         leader.start();
         await leader.ready();
       }
-      await leaderWithIsr(client, place, 3);
+      await waitForLeader(client, place, 3);
       await writer.stop();
       expect([...writer.failures]).toEqual([]);
-      await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
+      await expectReplicated(client, place, { history: writer.history, replicas: [1, 2, 3] });
     }));
 
   it('keeps acknowledged records when the leader of an in-process cluster is killed', async () => {

@@ -1,7 +1,9 @@
-/** Small damage to valid bytes: most of the input stays meaningful, so deep branches are reached. */
+/**
+ * Small mutations of valid input. Most of it stays well formed, so decoding reaches deep branches.
+ */
 import type { FuzzRandom } from './random.ts';
 
-/** Values at the edges of the integers that formats are made of. */
+/** Integer boundary values. */
 const edgeBytes = [0x00, 0x01, 0x7f, 0x80, 0xfe, 0xff];
 const edgeInts = [0, 1, -1, 2, 7, 48, 49, 255, 65_535, 2 ** 31 - 1, -(2 ** 31), 2 ** 30];
 
@@ -24,7 +26,7 @@ const mutations: readonly Mutation[] = [
   flipBit,
   setEdgeByte,
   setEdgeInt,
-  cut,
+  truncate,
   drop,
   repeat,
   insert,
@@ -32,7 +34,7 @@ const mutations: readonly Mutation[] = [
   setEdgeVarint,
 ];
 
-/** One to four mutations, one after the other. */
+/** Returns a copy of `input` with one to four mutations applied. */
 export function mutate(input: Buffer, random: FuzzRandom): Buffer {
   let mutated: Buffer = Buffer.from(input);
   for (let left = 1 + random.below(4); left > 0; left--) {
@@ -63,7 +65,7 @@ function setEdgeInt(input: Buffer, random: FuzzRandom): Buffer {
   return input;
 }
 
-function cut(input: Buffer, random: FuzzRandom): Buffer {
+function truncate(input: Buffer, random: FuzzRandom): Buffer {
   return input.subarray(0, random.below(input.length));
 }
 
@@ -83,21 +85,21 @@ function insert(input: Buffer, random: FuzzRandom): Buffer {
   return Buffer.concat([input.subarray(0, at), added, input.subarray(at)]);
 }
 
-/** If the byte was a varint, the same number in one byte more than it needs. */
+/** Re-encodes a one-byte varint with a redundant continuation byte. */
 function widen(input: Buffer, random: FuzzRandom): Buffer {
   const at = random.below(input.length);
   const widened = Buffer.from([input.readUInt8(at) | 0x80, 0]);
   return Buffer.concat([input.subarray(0, at), widened, input.subarray(at + 1)]);
 }
 
-/** A byte becomes a varint at the edge of what 32, 53 and 64 bits hold, or a tag that no field has. */
+/** Replaces a byte with a 32-, 53- or 64-bit boundary varint, or an invalid protobuf tag. */
 function setEdgeVarint(input: Buffer, random: FuzzRandom): Buffer {
   const at = random.below(input.length);
   const varint = edgeVarints[random.below(edgeVarints.length)] ?? [];
   return Buffer.concat([input.subarray(0, at), Buffer.from(varint), input.subarray(at + 1)]);
 }
 
-/** A range of at most 64 bytes, not empty. */
+/** Picks a non-empty range of at most 64 bytes. */
 function range(input: Buffer, random: FuzzRandom): [number, number] {
   const from = random.below(input.length);
   return [from, from + 1 + random.below(Math.min(64, input.length - from))];

@@ -1,6 +1,6 @@
 /** A small seeded generator (splitmix32): the same seed gives the same inputs on every machine. */
 export interface FuzzRandom {
-  /** A whole number from 0 to `bound` - 1. */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number;
 }
 
@@ -14,4 +14,20 @@ export function seededRandom(seed: number): FuzzRandom {
       return ((mixed ^ (mixed >>> 15)) >>> 0) % bound;
     },
   };
+}
+
+export function oneOf<Item>(random: FuzzRandom, items: readonly Item[]): Item {
+  const item = items[random.below(items.length)];
+  if (item === undefined) throw new Error('cannot pick from an empty list');
+  return item;
+}
+
+/** Returns fewer than `limit` random bytes. */
+export function randomBytes(random: FuzzRandom, limit: number): Buffer {
+  return Buffer.from(several(random.below(limit), () => random.below(256)));
+}
+
+/** Calls `make` `count` times and returns the results. */
+export function several<Item>(count: number, make: () => Item): Item[] {
+  return Array.from({ length: count }, make);
 }

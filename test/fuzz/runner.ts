@@ -1,62 +1,70 @@
-/** Feeds a target with damaged inputs until a bound is reached or a promise is broken. */
+/** Feeds mutated inputs to a target until it fails or a limit is reached. */
 import { mutate } from './mutate.ts';
 import { type FuzzRandom, seededRandom } from './random.ts';
-import type { FuzzTarget } from './target.ts';
+export interface FuzzTarget {
+  readonly name: string;
+  /** Valid inputs to mutate. */
+  seeds(): Promise<readonly Buffer[]>;
+  /** Fixes checksums and lengths, so that a mutation gets past the integrity checks. */
+  repair?(input: Buffer): Buffer;
+  /** Throws if the decoder violates an invariant. Rejecting the input is not a failure. */
+  check(input: Buffer): void;
+}
 
-export interface FuzzBounds {
+export interface FuzzOptions {
   readonly seed: number;
   /** Inputs to try. */
   readonly runs: number;
-  /** Stops earlier when it answers true. */
-  readonly isOver?: () => boolean;
-  /** An input that takes longer is a failure: decoding is done in time that its length explains. */
-  readonly inputMsMax?: number;
+  /** Stops the run early when it returns true. */
+  readonly shouldStop?: () => boolean;
+  /** An input that takes longer fails the run. This catches super-linear decoding. */
+  readonly maxInputMs?: number;
 }
 
-/** A broken promise, with the input that breaks it. */
+/** A violated invariant, with the input and the command that reproduce it. */
 export class FuzzFailure extends Error {
   override readonly name = 'FuzzFailure';
   readonly input: Buffer;
 
-  constructor(target: FuzzTarget, place: { seed: number; run: number }, found: Found) {
-    const replay = `npm run fuzz -- ${target.name} --seed ${place.seed} --runs ${place.run + 1}`;
+  constructor(target: FuzzTarget, position: { seed: number; run: number }, finding: Finding) {
+    const replay = `npm run fuzz -- ${target.name} --seed ${position.seed} --runs ${position.run + 1}`;
     super(
-      `${target.name}: ${String(found.cause)}\nreplay: ${replay}\ninput: ${found.input.toString('hex')}`,
+      `${target.name}: ${String(finding.cause)}\nreplay: ${replay}\ninput: ${finding.input.toString('hex')}`,
       {
-        cause: found.cause,
+        cause: finding.cause,
       },
     );
-    this.input = found.input;
+    this.input = finding.input;
   }
 }
 
-interface Found {
+interface Finding {
   readonly input: Buffer;
   readonly cause: unknown;
 }
 
 /** Resolves to the number of inputs tried; rejects with a `FuzzFailure`. */
-export async function runFuzz(target: FuzzTarget, bounds: FuzzBounds): Promise<number> {
-  const random = seededRandom(bounds.seed);
+export async function runFuzz(target: FuzzTarget, options: FuzzOptions): Promise<number> {
+  const random = seededRandom(options.seed);
   const pool = [...(await target.seeds())];
-  for (let run = 0; run < bounds.runs; run++) {
-    if (bounds.isOver?.() === true) return run;
+  for (let run = 0; run < options.runs; run++) {
+    if (options.shouldStop?.() === true) return run;
     const input = nextInput(target, pool, random);
     try {
       const start = performance.now();
       target.check(input);
       const took = performance.now() - start;
-      if (took > (bounds.inputMsMax ?? Number.POSITIVE_INFINITY)) {
-        throw new Error(`it took ${took.toFixed(0)} ms`);
+      if (took > (options.maxInputMs ?? Number.POSITIVE_INFINITY)) {
+        throw new Error(`decoding one input took ${took.toFixed(0)} ms`);
       }
     } catch (cause) {
-      throw new FuzzFailure(target, { seed: bounds.seed, run }, { input, cause });
+      throw new FuzzFailure(target, { seed: options.seed, run }, { input, cause });
     }
   }
-  return bounds.runs;
+  return options.runs;
 }
 
-/** A damaged seed; mostly with its checksums put right again, sometimes as it is. */
+/** Mutates a seed, and repairs its checksums three times out of four. */
 function nextInput(target: FuzzTarget, pool: readonly Buffer[], random: FuzzRandom): Buffer {
   const seed = pool[random.below(pool.length)] ?? Buffer.alloc(0);
   const input = mutate(seed, random);

@@ -2,8 +2,8 @@
  * Captures peer link traffic during bootstrap, replication, elections and a controller transfer.
  */
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
-import { leaderWithIsr } from '../support/cluster-view.ts';
 import { capture, capturedIds, voters } from './captured-cluster.ts';
 
 /** One connection: the bytes that the dialing node sent (`there`) and received (`back`). */
@@ -31,7 +31,7 @@ async function work(brokers: readonly string[]): Promise<void> {
   for (const acks of ['all', 'semi-sync'] as const)
     for (let count = 0; count < 5; count++)
       await producer.send({ ...partition, value: `${acks} ${count}` }, { acks });
-  const leader = await leaderWithIsr(client, partition, 3);
+  const leader = await waitForLeader(client, partition, 3);
   const [info] = (await client.admin.describeTopic('golden')).partitions;
   await client.admin.elect(partition, { leader: pickOther(info?.replicas ?? [], leader) });
   const { controller = 1 } = await client.admin.describeCluster();

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
+import { readReplica } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { readReplica } from '../support/cluster-view.ts';
 import type { SavedCall } from './capture-grpc.ts';
 import {
   createNode,

@@ -1,4 +1,6 @@
 /** A workload that calls every public gRPC method, including some calls that fail. */
+
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
@@ -8,7 +10,6 @@ import { offset, revision } from '../../proto/model/offset.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
-import { leaderWithIsr } from '../support/cluster-view.ts';
 
 const topic = 'golden';
 const topicPartition = { topic, partition: 0 };
@@ -22,7 +23,7 @@ export async function callEveryMethod(brokers: readonly string[]): Promise<void>
     await changeTopics(client);
     await writeAndRead(client);
     await useGroup(client);
-    const leader = await leaderWithIsr(client, topicPartition, 3);
+    const leader = await waitForLeader(client, topicPartition, 3);
     await plainCalls(brokers[leader - 1] ?? '');
     await administerCluster(client, leader);
     for await (const event of client.admin.events()) void event;

@@ -1,5 +1,5 @@
 /** The mutants' command line. Fails on a mutant that nothing kills, and on a seed that fails with every rule in place. */
-import { toolOptions } from '../support/tool-options.ts';
+import { parseToolOptions } from '../support/tool-options.ts';
 import { type Harness, harnesses } from './harnesses.ts';
 import { type Kill, readKills, recordKill } from './kills.ts';
 import { type Mutant, mutants, nameOf } from './mutants.ts';
@@ -14,7 +14,7 @@ const usage = `Rules of the product, broken one at a time: a checker has to noti
   --from N       first seed of the search (1)
   --seeds N      how many it tries`;
 
-const { values, positionals } = toolOptions(usage, {
+const { values, positionals } = parseToolOptions(usage, {
   allowPositionals: true,
   options: {
     search: { type: 'boolean', default: false },

@@ -2,7 +2,7 @@
  * The `npm run sim` command. Runs seeds in parallel, shrinks the first failure and prints the
  * command that replays it.
  */
-import { toolOptions } from '../support/tool-options.ts';
+import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
 import { variantNames, variants } from './cluster/variants/variants.ts';
 import { clusterGoals, quorumGoals } from './goals.ts';
@@ -27,7 +27,7 @@ ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description
 
 Exits with 1 if an invariant is violated, or if 300 or more seeds miss a coverage goal.`;
 
-const { values } = toolOptions(usage, {
+const { values } = parseToolOptions(usage, {
   options: {
     seed: { type: 'string' },
     seeds: { type: 'string' },

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 
-/** The `highwater` command as it is shipped: for `node`, before the verb. */
+/** Path of the compiled `highwater` executable, to be run with `node`. */
 export const builtCommand = fileURLToPath(
   new URL('../../dist/broker/main/highwater.cjs', import.meta.url),
 );

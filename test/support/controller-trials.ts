@@ -1,69 +1,74 @@
-/** One change of the active controller each; the longest gap of any writer over it is returned. */
+/** Trials that replace the active controller once and return the longest write stall in ms. */
+
+import { until } from '../../broker/testing/cluster-view.ts';
 import type { Client } from '../../client/index.ts';
-import { until } from './cluster-view.ts';
 import type { MetadataWriter } from './metadata-writer.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 
-export interface ControllerScene {
+export interface TrialContext {
   readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly writers: readonly MetadataWriter[];
   readonly progress: (text: string) => void;
 }
 
-/** The process of the active controller is killed, and started again once another one is active. */
-export async function killTrial(scene: ControllerScene): Promise<number> {
-  const active = await steadyController(scene);
-  const node = scene.cluster.node(active);
-  const gap = await gapOver(scene, () => node.kill('SIGKILL'));
+/** Kills the active controller and restarts it once another has taken over. */
+export async function killTrial(context: TrialContext): Promise<number> {
+  const active = await steadyController(context);
+  const node = context.cluster.node(active);
+  const gap = await measureGap(context, () => node.kill('SIGKILL'));
   node.start();
   await node.ready();
-  return told(scene, `kill of ${active}`, gap);
+  return reportGap(context, `kill of ${active}`, gap);
 }
 
-/** The active controller hands its part to the next voter. */
-export async function transferTrial(scene: ControllerScene): Promise<number> {
-  const active = await steadyController(scene);
-  const { voters } = await scene.client.admin.describeCluster();
+/** Transfers controller leadership to the next voter. */
+export async function transferTrial(context: TrialContext): Promise<number> {
+  const active = await steadyController(context);
+  const { voters } = await context.client.admin.describeCluster();
   const at = voters.findIndex(({ node }) => node === active);
   const to = voters[(at + 1) % voters.length]?.node ?? 0;
-  const gap = await gapOver(scene, async () => {
-    await scene.client.admin.transferController(to);
-    await activeIs(scene, (controller) => controller === to, `node ${to} is active`);
+  const gap = await measureGap(context, async () => {
+    await context.client.admin.transferController(to);
+    await waitForController(
+      context,
+      (controller) => controller === to,
+      `node ${to} to become the active controller`,
+    );
   });
-  return told(scene, `transfer from ${active} to ${to}`, gap);
+  return reportGap(context, `transfer from ${active} to ${to}`, gap);
 }
 
-async function gapOver(
-  { writers }: ControllerScene,
+async function measureGap(
+  { writers }: TrialContext,
   change: () => Promise<unknown>,
 ): Promise<number> {
   for (const writer of writers) writer.takeLongestGapMs();
   await change();
-  await Promise.all(writers.map((writer) => writer.acknowledges(10)));
+  await Promise.all(writers.map((writer) => writer.waitForAcks(10)));
   return Math.max(...writers.map((writer) => writer.takeLongestGapMs()));
 }
 
-/** The active controller of a whole quorum that takes changes steadily. */
-async function steadyController(scene: ControllerScene): Promise<number> {
-  await Promise.all(scene.writers.map((writer) => writer.acknowledges(25)));
-  return activeIs(scene, () => true, 'an active controller');
+/** Waits until writes are flowing, then returns the active controller. */
+async function steadyController(context: TrialContext): Promise<number> {
+  await Promise.all(context.writers.map((writer) => writer.waitForAcks(25)));
+  return waitForController(context, () => true, 'an active controller');
 }
 
-async function activeIs(
-  { client }: ControllerScene,
-  isGood: (controller: number) => boolean,
-  what: string,
+async function waitForController(
+  { client }: TrialContext,
+  matches: (controller: number) => boolean,
+  description: string,
 ): Promise<number> {
   const { controller } = await until(
     () => client.admin.describeCluster({ timeoutMs: 1_000 }),
-    (cluster) => cluster.controller !== undefined && isGood(cluster.controller),
-    what,
+    (cluster) => cluster.controller !== undefined && matches(cluster.controller),
+    description,
   );
   return controller ?? 0;
 }
 
-function told({ progress }: ControllerScene, what: string, gap: number): number {
-  progress(`${what}: ${gap.toFixed(0)} ms`);
+function reportGap({ progress }: TrialContext, description: string, gap: number): number {
+  progress(`${description}: ${gap.toFixed(0)} ms`);
   return gap;
 }

@@ -13,8 +13,8 @@ const plans: fc.Arbitrary<Plan> = fc.record({
 });
 
 /**
- * A history of one register that some processes had: each operation happens at a moment of its own,
- * and is invoked a little earlier and answered a little later.
+ * Builds a linearizable history of one register. Each operation takes effect at a distinct instant
+ * between its invocation and its completion.
  */
 function cleanHistory({ writers, seeds }: Plan): RegisterOperation[] {
   const freeAt = Array.from({ length: writers }, () => 0);
@@ -23,11 +23,11 @@ function cleanHistory({ writers, seeds }: Plan): RegisterOperation[] {
     const process = seed % writers;
     const at = (step + 1) * 10;
     const invokedAt = Math.max(freeAt[process] ?? 0, at - 1 - (seed % 40));
-    const answeredAt = at + 1 + ((seed >> 3) % 8);
-    freeAt[process] = answeredAt + 0.5;
+    const completedAt = at + 1 + ((seed >> 3) % 8);
+    freeAt[process] = completedAt + 0.5;
     const isWrite = step === 0 || seed % 3 === 0;
     if (isWrite) value = String(step);
-    return { register: 'r', kind: isWrite ? 'write' : 'read', value, invokedAt, answeredAt };
+    return { register: 'r', kind: isWrite ? 'write' : 'read', value, invokedAt, completedAt };
   });
 }
 
@@ -39,13 +39,13 @@ function operation(
   kind: 'read' | 'write',
   value: string | undefined,
   invokedAt: number,
-  answeredAt: number | undefined,
+  completedAt: number | undefined,
 ): RegisterOperation {
-  return { register: 'r', kind, value, invokedAt, answeredAt };
+  return { register: 'r', kind, value, invokedAt, completedAt };
 }
 
-describe('the checker of registers', () => {
-  it('passes every clean history', () => {
+describe('checkRegisters', () => {
+  it('accepts linearizable histories', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         expect(verdictOf(cleanHistory(plan))).toBe('linearizable');
@@ -53,22 +53,22 @@ describe('the checker of registers', () => {
     );
   });
 
-  it('flags a read of a value that nobody wrote', () => {
+  it('flags a read of a value that was never written', () => {
     fc.assert(
       fc.property(plans, fc.nat(), (plan, at) => {
         const history = cleanHistory(plan);
-        const last = history.at(-1)?.answeredAt ?? 0;
-        history.splice(at % history.length, 0, operation('read', 'nobody', last + 1, last + 2));
+        const last = history.at(-1)?.completedAt ?? 0;
+        history.splice(at % history.length, 0, operation('read', 'phantom', last + 1, last + 2));
         expect(verdictOf(history)).toBe('violated');
       }),
     );
   });
 
-  it('flags a stale read after the end of every clean history with two writes', () => {
+  it('flags a stale read appended to a linearizable history', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const history = cleanHistory(plan);
-        const last = history.at(-1)?.answeredAt ?? 0;
+        const last = history.at(-1)?.completedAt ?? 0;
         const writes = [operation('write', 'a', last + 1, last + 2)];
         const stale = operation('read', '0', last + 3, last + 4);
         expect(verdictOf([...history, ...writes, stale])).toBe('violated');
@@ -85,7 +85,7 @@ describe('the checker of registers', () => {
     expect(verdictOf(history)).toBe('violated');
   });
 
-  it('flags reads that go back', () => {
+  it('flags non-monotonic reads', () => {
     const history = [
       operation('write', 'a', 0, 1),
       operation('write', 'b', 2, 10),
@@ -116,7 +116,7 @@ describe('the checker of registers', () => {
     expect(verdictOf(history)).toBe('violated');
   });
 
-  it('lets a write without an answer happen at any time later, or never', () => {
+  it('allows an indeterminate write to take effect at any later time, or never', () => {
     const seen = [
       operation('write', 'a', 0, 1),
       operation('write', 'b', 2, undefined),
@@ -128,7 +128,7 @@ describe('the checker of registers', () => {
     expect(verdictOf([...seen, ...back])).toBe('violated');
   });
 
-  it('judges every register by itself and names the one that is wrong', () => {
+  it('checks registers independently and names the one in violation', () => {
     const wrong = { ...operation('read', 'x', 0, 1), register: 'wrong' };
     expect(checkRegisters([operation('write', 'a', 0, 1), wrong])).toEqual({
       kind: 'violated',

@@ -1,34 +1,32 @@
 /**
- * Whether a history of reads and writes of registers could have come from one copy that each operation
- * touched at one moment between its invocation and its answer (Wing and Gong's search, with Lowe's
- * memory of what was tried). Registers are judged one by one: a history is linearizable if and only if
- * each of its registers' is.
+ * A linearizability checker for read/write registers, using Wing and Gong's search with Lowe's
+ * memoization. Linearizability is compositional, so each register is checked separately.
  *
- * An operation without an answer may have happened at any time after its invocation, or never.
+ * An operation that never completed may take effect at any time after its invocation, or never.
  */
 
 export interface RegisterOperation {
   readonly register: string;
   readonly kind: 'read' | 'write';
-  /** What was written, or what the read was answered; undefined: the register was never written. */
+  /** The value written or read. Undefined if the register had never been written. */
   readonly value: string | undefined;
   readonly invokedAt: number;
-  /** Undefined: nobody knows what became of it. */
-  readonly answeredAt: number | undefined;
+  /** Undefined if the outcome is unknown. */
+  readonly completedAt: number | undefined;
 }
 
 export type LinearizabilityVerdict =
   | { readonly kind: 'linearizable' }
   | { readonly kind: 'violated'; readonly register: string }
-  /** The search was given up. Not a pass. */
+  /** The search reached its state limit. This is not a pass. */
   | { readonly kind: 'unknown'; readonly register: string };
 
-const statesMax = 2_000_000;
+const maxStates = 2_000_000;
 
-/** Judges every register. */
+/** Returns the verdict for the first register that does not pass, if any. */
 export function checkRegisters(operations: readonly RegisterOperation[]): LinearizabilityVerdict {
-  for (const [register, own] of byRegister(operations)) {
-    const verdict = checkRegister(own);
+  for (const [register, history] of byRegister(operations)) {
+    const verdict = checkRegister(history);
     if (verdict !== 'linearizable') return { kind: verdict, register };
   }
   return { kind: 'linearizable' };
@@ -39,20 +37,20 @@ function byRegister(
 ): ReadonlyMap<string, readonly RegisterOperation[]> {
   const registers = new Map<string, RegisterOperation[]>();
   for (const operation of operations) {
-    // A read without an answer says nothing.
-    if (operation.kind === 'read' && operation.answeredAt === undefined) continue;
-    const own = registers.get(operation.register);
-    if (own === undefined) registers.set(operation.register, [operation]);
-    else own.push(operation);
+    // An incomplete read constrains nothing.
+    if (operation.kind === 'read' && operation.completedAt === undefined) continue;
+    const history = registers.get(operation.register);
+    if (history === undefined) registers.set(operation.register, [operation]);
+    else history.push(operation);
   }
   return registers;
 }
 
-/** A point of the search: what has happened, beyond a prefix of which everything has, and the value. */
-interface Point {
-  /** Everything before this index, by invocation, has happened. */
+/** The operations linearized so far, and the resulting register value. */
+interface SearchState {
+  /** All operations before this index, in invocation order, are linearized. */
   readonly from: number;
-  /** Indexes at or after `from` that have happened as well, sorted. */
+  /** Sorted indexes of the later operations that are also linearized. */
   readonly ahead: readonly number[];
   readonly value: string | undefined;
 }
@@ -60,59 +58,66 @@ interface Point {
 function checkRegister(operations: readonly RegisterOperation[]): LinearizabilityVerdict['kind'] {
   const sorted = [...operations].sort((a, b) => a.invokedAt - b.invokedAt);
   const seen = new Set<string>();
-  const open: Point[] = [{ from: 0, ahead: [], value: undefined }];
-  for (let point = open.pop(); point !== undefined; point = open.pop()) {
-    const candidates = nextOf(sorted, point);
+  const open: SearchState[] = [{ from: 0, ahead: [], value: undefined }];
+  for (let state = open.pop(); state !== undefined; state = open.pop()) {
+    const candidates = nextCandidates(sorted, state);
     if (candidates === 'done') return 'linearizable';
-    // Reads first: they change nothing, so taking one at once never closes a way.
+    // Push in reverse, so that the earliest candidate is explored first.
     for (const index of candidates.reverse()) {
-      const next = take(sorted, point, index);
+      const next = linearize(sorted, state, index);
       const key = `${next.from}|${next.ahead.join(',')}|${next.value ?? ''}`;
       if (seen.has(key)) continue;
       seen.add(key);
       open.push(next);
     }
-    if (seen.size > statesMax) return 'unknown';
+    if (seen.size > maxStates) return 'unknown';
   }
   return 'violated';
 }
 
-/** The operations that may be next: invoked before the first answer that is still due. */
-function nextOf(
+/**
+ * Returns the operations that can be linearized next: those invoked before the earliest pending
+ * completion. A matching read is returned alone, because taking it never rules out a solution.
+ */
+function nextCandidates(
   sorted: readonly RegisterOperation[],
-  { from, ahead, value }: Point,
+  { from, ahead, value }: SearchState,
 ): number[] | 'done' {
-  const happened = new Set(ahead);
-  let firstAnswer = Number.POSITIVE_INFINITY;
+  const linearized = new Set(ahead);
+  let firstCompletion = Number.POSITIVE_INFINITY;
   let isDone = true;
   const pending: number[] = [];
   for (let index = from; index < sorted.length; index++) {
     const operation = sorted[index];
-    if (operation === undefined || operation.invokedAt > firstAnswer) break;
-    if (happened.has(index)) continue;
+    if (operation === undefined || operation.invokedAt > firstCompletion) break;
+    if (linearized.has(index)) continue;
     pending.push(index);
-    if (operation.answeredAt === undefined) continue;
+    if (operation.completedAt === undefined) continue;
     isDone = false;
-    firstAnswer = Math.min(firstAnswer, operation.answeredAt);
+    firstCompletion = Math.min(firstCompletion, operation.completedAt);
   }
   if (isDone) return 'done';
   const candidates = pending.filter((index) => {
     const operation = sorted[index];
-    if (operation === undefined || operation.invokedAt > firstAnswer) return false;
+    if (operation === undefined || operation.invokedAt > firstCompletion) return false;
     return operation.kind === 'write' || operation.value === value;
   });
   const read = candidates.find((index) => sorted[index]?.kind === 'read');
   return read === undefined ? candidates : [read];
 }
 
-function take(sorted: readonly RegisterOperation[], point: Point, index: number): Point {
+function linearize(
+  sorted: readonly RegisterOperation[],
+  state: SearchState,
+  index: number,
+): SearchState {
   const operation = sorted[index];
-  const ahead = new Set([...point.ahead, index]);
-  let { from } = point;
+  const ahead = new Set([...state.ahead, index]);
+  let { from } = state;
   while (ahead.delete(from)) from++;
   return {
     from,
     ahead: [...ahead].sort((a, b) => a - b),
-    value: operation?.kind === 'write' ? operation.value : point.value,
+    value: operation?.kind === 'write' ? operation.value : state.value,
   };
 }

@@ -4,30 +4,30 @@ import { runInNewContext } from 'node:vm';
 setFlagsFromString('--expose-gc');
 const gc = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
 
-/** A full collection. */
+/** Runs a full garbage collection. */
 export function collect(): void {
   gc();
 }
 
-/** A collection of the young alone. */
+/** Collects the young generation only. */
 export function collectYoung(): void {
   gc({ type: 'minor' });
 }
 
-/** What the heap of this process holds after a full collection. */
+/** Heap usage after a full collection. */
 export function liveHeapBytes(): number {
   collect();
   return process.memoryUsage().heapUsed;
 }
 
-/** The same of buffers. Those that one collection finds are freed for sure when the next begins. */
+/** Live ArrayBuffer bytes. Collects twice: buffers may not be freed until the next collection. */
 export function liveBufferBytes(): number {
   collect();
   collect();
   return process.memoryUsage().arrayBuffers;
 }
 
-/** How many objects of a class are left after a full collection. */
-export function liveCount(kind: new (...parts: never[]) => unknown): number {
+/** Number of instances of a class that survive a full collection. */
+export function liveCount(kind: new (...args: never[]) => unknown): number {
   return queryObjects(kind, { format: 'count' });
 }

@@ -1,12 +1,12 @@
 /**
- * Clients that change metadata one change after the other, come what may, and keep the history. Each
- * writes rising numbers to a setting of a topic of its own; now and then it creates a topic. A number
- * is written once, so the log of the controllers shows what was lost and what was applied twice.
+ * A workload that changes metadata continuously. Each writer sets its own topic's `retention.ms` to
+ * increasing numbers and occasionally creates a topic. Each number is written once, so the Raft log
+ * reveals changes that were lost or applied twice.
  */
 import type { Client } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 
-/** Everything that one writer was told. */
+/** The outcomes of one writer's changes. */
 export interface MetadataHistory {
   readonly topic: string;
   topicId: string;
@@ -14,7 +14,7 @@ export interface MetadataHistory {
   readonly set: number[];
   /** Topics whose creation was acknowledged. */
   readonly created: string[];
-  /** Changes with another end, by code. A topic that exists although its name is fresh was created twice. */
+  /** Failure counts by error code. Names are unique, so TOPIC_EXISTS means a double apply. */
   readonly failures: Map<string, number>;
 }
 
@@ -36,18 +36,20 @@ export class MetadataWriter {
     this.#running = this.#run();
   }
 
-  /** The longest time without an acknowledgement since the last call, the present one included. */
+  /**
+   * The longest interval without an acknowledgement since the last call, including the current one.
+   */
   takeLongestGapMs(): number {
     const now = performance.now();
     const longest = Math.max(this.#longestGapMs, now - this.#lastAckAt);
     this.#longestGapMs = 0;
-    // The time before the call belongs to the gap that was taken.
+    // Do not count the time already reported towards the next gap.
     this.#lastAckAt = now;
     return longest;
   }
 
-  /** Resolves once so many more changes are acknowledged. */
-  async acknowledges(more: number, withinMs = 30_000): Promise<void> {
+  /** Waits until `more` additional changes are acknowledged. */
+  async waitForAcks(more: number, withinMs = 30_000): Promise<void> {
     const wanted = this.#acknowledged + more;
     const deadline = performance.now() + withinMs;
     while (this.#acknowledged < wanted) {
@@ -59,7 +61,7 @@ export class MetadataWriter {
     }
   }
 
-  /** Resolves once the last change has ended. */
+  /** Stops writing and waits for the change in flight. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#running;

@@ -1,7 +1,6 @@
-/** A network in which nobody can be reached. */
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 
-/** Listens, and opens nothing: for parts that are tested without peers. */
+/** A link endpoint for components tested without peers. Opening a stream throws. */
 export const noPeers: LinkEndpoint = {
   listen: (_, port) => Promise.resolve(port),
   accept() {},

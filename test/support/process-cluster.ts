@@ -1,28 +1,28 @@
 import { fileURLToPath } from 'node:url';
 import {
-  ProcessCluster as Fleet,
-  type ProcessClusterOptions as FleetOptions,
+  ProcessCluster as BaseCluster,
+  type ProcessClusterOptions as BaseOptions,
 } from '../../broker/testing/process-cluster.ts';
-import { plainCode } from './plain-code.ts';
+import { bundleProgram } from './bundle-program.ts';
 
 export type { ProcessNode } from '../../broker/testing/process-node.ts';
 
-export interface ProcessClusterOptions extends Omit<FleetOptions, 'program' | 'environment'> {
+export interface ProcessClusterOptions extends Omit<BaseOptions, 'program' | 'environment'> {
   /** `lossy`: a killed node loses what it had not flushed. */
   readonly disk?: 'lossy';
 }
 
-export type ProcessCluster = Fleet;
+export type ProcessCluster = BaseCluster;
 
-/** Real processes of the built product on real ports and a real directory. */
+/** Starts a cluster of real processes, optionally on lossy disks. */
 export const ProcessCluster = {
-  async start({ disk, ...options }: ProcessClusterOptions): Promise<Fleet> {
-    if (disk === undefined) return Fleet.start(options);
-    const program = await plainCode(
+  async start({ disk, ...options }: ProcessClusterOptions): Promise<BaseCluster> {
+    if (disk === undefined) return BaseCluster.start(options);
+    const program = await bundleProgram(
       fileURLToPath(new URL('./lossy/lossy-node.ts', import.meta.url)),
     );
     // The real executable sets this itself.
     const environment = { UV_THREADPOOL_SIZE: '8', ...process.env };
-    return Fleet.start({ ...options, program, environment });
+    return BaseCluster.start({ ...options, program, environment });
   },
 };

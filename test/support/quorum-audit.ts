@@ -1,6 +1,6 @@
 /**
- * The logs of stopped controllers, read from their directories and compared with what writers were
- * told. Nothing of the controllers' own answers is used: only what is on the disks counts.
+ * Reads the Raft logs of stopped controllers from disk and compares them with the changes that were
+ * acknowledged to `MetadataWriter`s.
  */
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
@@ -9,11 +9,11 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { decodeRecords } from './decode-records.ts';
 import type { MetadataHistory } from './metadata-writer.ts';
 
-/** What one log says of the writers' changes. */
-export interface ChangesFound {
-  /** Each number, or name, and how often it was applied, by `topicId number` or `name`. */
+/** The writers' changes found in one Raft log. */
+export interface LoggedChanges {
+  /** Occurrences of each change, keyed by `topicId number` or by the created topic's name. */
   readonly times: ReadonlyMap<string, number>;
-  /** Numbers of a topic that came after a greater one. */
+  /** Count of numbers that follow a greater number for the same topic. */
   readonly disordered: number;
   /** Bytes of the entries by index, to compare logs. */
   readonly entries: ReadonlyMap<number, string>;
@@ -23,7 +23,7 @@ export interface MetadataVerdict {
   readonly acknowledged: number;
   /** Acknowledged, and not in the logs of a majority. */
   readonly lost: number;
-  /** Applied more than once, or created and then refused as existing. */
+  /** Applied more than once, or rejected with TOPIC_EXISTS. */
   readonly doubled: number;
   readonly disordered: number;
   /** Indexes at which two logs differ. */
@@ -31,15 +31,16 @@ export interface MetadataVerdict {
 }
 
 /** Reads the whole log of a stopped controller. */
-export async function readQuorumLog(data: string): Promise<ChangesFound> {
+export async function readQuorumLog(data: string): Promise<LoggedChanges> {
   const store = await lmdbKeyValueOpener({ clock: nodeClock }).open(`${data}/meta`, {
     durability: 'synced',
     tables: quorumTables,
   });
   try {
     const { loaded, recovery } = await openQuorumStore(store);
-    if (loaded.base.index > 0) throw new Error('the log was trimmed: count fewer changes');
-    if (recovery.damagedFrom !== undefined) throw new Error('the log is damaged');
+    if (loaded.base.index > 0)
+      throw new Error('cannot audit a compacted Raft log; make fewer changes');
+    if (recovery.damagedFrom !== undefined) throw new Error(`the Raft log in ${data} is corrupt`);
     const found = { times: new Map<string, number>(), entries: new Map<number, string>() };
     const greatest = new Map<string, number>();
     let disordered = 0;
@@ -47,7 +48,7 @@ export async function readQuorumLog(data: string): Promise<ChangesFound> {
       const data = body.kind === 'command' ? Buffer.from(body.data).toString('base64') : '';
       found.entries.set(index, `${term} ${body.kind} ${data}`);
       if (body.kind !== 'command') continue;
-      for (const [key, topic, number] of changesOf(body.data)) {
+      for (const [key, topic, number] of decodeChanges(body.data)) {
         found.times.set(key, (found.times.get(key) ?? 0) + 1);
         if (number < (greatest.get(topic) ?? 0)) disordered++;
         greatest.set(topic, Math.max(number, greatest.get(topic) ?? 0));
@@ -59,7 +60,9 @@ export async function readQuorumLog(data: string): Promise<ChangesFound> {
   }
 }
 
-function* changesOf(data: Uint8Array): Generator<readonly [key: string, topic: string, number]> {
+function* decodeChanges(
+  data: Uint8Array,
+): Generator<readonly [key: string, topic: string, number]> {
   for (const { body } of decodeRecords(data)) {
     if (body?.kind === 'topicCreated') yield [body.value.name, body.value.name, 0];
     if (body?.kind !== 'topicConfigChanged') continue;
@@ -69,18 +72,18 @@ function* changesOf(data: Uint8Array): Generator<readonly [key: string, topic: s
   }
 }
 
-/** Compares what was told with what is there. */
+/** Compares the acknowledged changes with the contents of the logs. */
 export function auditMetadata(
   histories: readonly MetadataHistory[],
-  logs: readonly ChangesFound[],
+  logs: readonly LoggedChanges[],
 ): MetadataVerdict {
-  const told = histories.flatMap(({ topic, topicId, set, created }) => [
+  const acknowledged = histories.flatMap(({ topic, topicId, set, created }) => [
     topic,
     ...created,
     ...set.map((number) => `${topicId} ${number}`),
   ]);
   const majority = Math.floor(logs.length / 2) + 1;
-  const lost = told.filter(
+  const lost = acknowledged.filter(
     (key) => logs.filter(({ times }) => times.has(key)).length < majority,
   ).length;
   const twice = Math.max(
@@ -88,22 +91,22 @@ export function auditMetadata(
   );
   const existing = histories.map(({ failures }) => failures.get('TOPIC_EXISTS') ?? 0);
   return {
-    acknowledged: told.length,
+    acknowledged: acknowledged.length,
     lost,
     doubled: twice + existing.reduce((sum, count) => sum + count, 0),
     disordered: Math.max(...logs.map(({ disordered }) => disordered)),
-    forked: forkedBetween(logs),
+    forked: countDivergentEntries(logs),
   };
 }
 
-/** The end of a log may be undecided; what is followed by a later entry in both is not. */
-function forkedBetween(logs: readonly ChangesFound[]): number {
+/** Skips the last common entry of each pair of logs, which may be uncommitted. */
+function countDivergentEntries(logs: readonly LoggedChanges[]): number {
   let forked = 0;
-  for (const one of logs) {
+  for (const log of logs) {
     for (const other of logs) {
-      const common = Math.min(one.entries.size, other.entries.size) - 1;
+      const common = Math.min(log.entries.size, other.entries.size) - 1;
       for (let index = 1; index <= common; index++)
-        if (one.entries.get(index) !== other.entries.get(index)) forked++;
+        if (log.entries.get(index) !== other.entries.get(index)) forked++;
     }
   }
   return forked;

@@ -1,7 +1,6 @@
 /**
- * Clients that read and write settings of topics as registers, through any broker, and keep when each
- * operation began and ended. Reads are linearizable ones. Every value is written once. Half of the
- * clients only read, so that somebody reads while a broker can pass on no change.
+ * A workload for the linearizability checker that uses a topic setting as a register. Every value
+ * is written once. Half of the clients only read, so reads continue while writes are blocked.
  */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
@@ -14,9 +13,9 @@ import type { RegisterOperation } from './linearizability.ts';
 
 const setting = 'retention.ms';
 const deadlineMs = 20_000;
-/** Between two operations of a client: answers that need nobody would fill the history. */
+/** Pause between operations, so that fast responses do not flood the history. */
 const pauseMs = 5;
-/** Room for the values of one client. */
+/** Size of each client's range of values. */
 const valuesEach = 1_000_000;
 
 export class RegisterClients {
@@ -26,7 +25,7 @@ export class RegisterClients {
   readonly #ended: number[];
   #isStopping = false;
 
-  /** `registers` are topics that exist; each client goes on with the next of them. */
+  /** `registers` names existing topics, which each client cycles through. */
   constructor(brokers: readonly string[], registers: readonly string[], count: number) {
     const connector = new GrpcConnector({ clock: nodeClock });
     this.#channels = brokers.map((broker) => connector.connect(broker, 'registers'));
@@ -34,8 +33,8 @@ export class RegisterClients {
     this.#running = Promise.all(this.#ended.map((_, client) => this.#run(client, registers)));
   }
 
-  /** Resolves once each client has ended so many more operations. */
-  async progress(more: number, withinMs = 30_000): Promise<void> {
+  /** Waits until each client has finished `more` additional operations. */
+  async waitForProgress(more: number, withinMs = 30_000): Promise<void> {
     const wanted = this.#ended.map((ended) => ended + more);
     const deadline = performance.now() + withinMs;
     while (wanted.some((count, client) => (this.#ended[client] ?? 0) < count)) {
@@ -75,10 +74,10 @@ export class RegisterClients {
     };
     try {
       await channel.unary(adminService.alterTopic, request, { deadlineMs });
-      this.operations.push({ ...operation, answeredAt: performance.now() });
+      this.operations.push({ ...operation, completedAt: performance.now() });
     } catch (caught) {
       if (!HighwaterError.from(caught).mayHaveBeenApplied) return;
-      this.operations.push({ ...operation, answeredAt: undefined });
+      this.operations.push({ ...operation, completedAt: undefined });
     }
   }
 
@@ -88,10 +87,10 @@ export class RegisterClients {
     try {
       const { topics } = await channel.unary(metadataService.getMetadata, request, { deadlineMs });
       const value = topics[0]?.config.get(setting);
-      const answeredAt = performance.now();
-      this.operations.push({ register, kind: 'read', value, invokedAt, answeredAt });
+      const completedAt = performance.now();
+      this.operations.push({ register, kind: 'read', value, invokedAt, completedAt });
     } catch {
-      // A read without an answer says nothing.
+      // A failed read constrains nothing, so it is not recorded.
     }
   }
 }

@@ -1,17 +1,17 @@
-/** A process cluster with a client and one topic of one partition, for the length of a test. */
+import type { PartitionRef } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import type { PartitionPlace } from './cluster-view.ts';
 import { ProcessCluster, type ProcessClusterOptions } from './process-cluster.ts';
 
-export interface Stage {
+export interface ClusterFixture {
   readonly cluster: ProcessCluster;
   readonly client: Client;
-  readonly place: PartitionPlace;
+  readonly place: PartitionRef;
 }
 
+/** Runs a test against a process cluster with a client and a single-partition topic. */
 export async function withCluster(
   options: Partial<ProcessClusterOptions> & { readonly topic?: Readonly<Record<string, string>> },
-  run: (stage: Stage) => Promise<void>,
+  run: (fixture: ClusterFixture) => Promise<void>,
 ): Promise<void> {
   const { topic: config = {}, ...rest } = options;
   const cluster = await ProcessCluster.start({ nodes: 3, ...rest });

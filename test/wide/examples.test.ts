@@ -1,4 +1,4 @@
-/** The programs of docs/examples do what they say. */
+/** Runs the programs in docs/examples and checks their output. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
@@ -37,28 +37,28 @@ it.each([
     ],
   ],
   ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched 2 records; next offset 2']],
-])('%s prints what it claims', async (program, lines) => {
+])('example %s prints the expected output', async (program, lines) => {
   const { code, out, err } = await run(['--import', 'tsx', program]);
   expect(err).toBe('');
   expect(out.trimEnd().split('\n')).toEqual(lines);
   expect(code).toBe(0);
 });
 
-it('the test for node:test passes', async () => {
+it('the node:test example passes', async () => {
   const { code, out } = await run(['--import', 'tsx', '--test', 'failover.node.test.ts']);
   expect(out).toMatch(/pass 1\b/);
   expect(code).toBe(0);
 });
 
-it('the test for vitest passes', async () => {
+it('the vitest example passes', async () => {
   const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', import.meta.url));
   const { code, out } = await run([vitest, 'run']);
   expect(out).toMatch(/1 passed/);
   expect(code).toBe(0);
 });
 
-function run(words: readonly string[]): Promise<{ code: number; out: string; err: string }> {
-  // What vitest sets for its own workers would make the vitest of an example one of them.
+function run(args: readonly string[]): Promise<{ code: number; out: string; err: string }> {
+  // Drop the VITEST variables, or a nested vitest would act as a worker of this one.
   const names = Object.keys(process.env).filter((name) => !name.startsWith('VITEST'));
   const env = {
     ...Object.fromEntries(names.map((name) => [name, process.env[name]])),
@@ -68,7 +68,7 @@ function run(words: readonly string[]): Promise<{ code: number; out: string; err
   return new Promise((resolve) => {
     const child = execFile(
       process.execPath,
-      [...words],
+      [...args],
       { cwd: folder, env, timeout: 60_000 },
       (_error, out, err) => resolve({ code: child.exitCode ?? -1, out, err }),
     );

@@ -1,6 +1,6 @@
 /**
- * The victim of the crash test: appends to several logs, cuts and deletes now and then, and prints a
- * line when something is stored. Its parent kills it. `node log-crash-writer.ts <directory> <mode> <seed>`
+ * The process that the log crash test kills. It appends to, truncates and trims several logs, and
+ * prints each stored offset. Arguments: `<directory> <mode> <seed>`.
  */
 import { DataDirectory } from '../../broker/storage/data-directory.ts';
 import type { PartitionLog } from '../../broker/storage/log/partition-log.ts';
@@ -24,9 +24,9 @@ const [path = '', mode = 'kill', seed = '0'] = process.argv.slice(2);
 const logCount = 8;
 const random = new SeededRandom(`writer ${seed}`);
 
-/** One line, at once: what was printed must not be lost with the process. */
-function tell(words: readonly (string | number)[]): void {
-  process.stdout.write(`${words.join(' ')}\n`);
+/** Prints a line without buffering it, because the process may be killed at any time. */
+function print(fields: readonly (string | number)[]): void {
+  process.stdout.write(`${fields.join(' ')}\n`);
 }
 
 async function openLogs(): Promise<PartitionLog[]> {
@@ -47,7 +47,7 @@ async function openLogs(): Promise<PartitionLog[]> {
     limits: { journalFileBytes: 256 * 1024, maxJournalFiles: 2, checkpointMs: 30 },
     configOf: () => ({ ...defaultLogConfig, segmentBytes: 64 * 1024 }),
     onFatal: (caught) => {
-      tell(['fatal', String(caught)]);
+      print(['fatal', String(caught)]);
       process.exit(1);
     },
   });
@@ -58,12 +58,12 @@ async function openLogs(): Promise<PartitionLog[]> {
   const missing = keys.filter((key) => logs.get(key) === undefined);
   await logs.create(missing);
   for (const report of logs.recovered) {
-    tell(['recovered', report.key.partition, report.verdict, report.logEndOffset]);
+    print(['recovered', report.key.partition, report.verdict, report.logEndOffset]);
   }
   return keys.flatMap((key) => logs.get(key) ?? []);
 }
 
-/** The whole content, checked by offset: nothing twice, nothing missing. */
+/** Reads the whole log and checks that each batch's payload matches its offset. */
 async function check(log: PartitionLog): Promise<void> {
   let from = log.logStartOffset;
   while (from < log.logEndOffset) {
@@ -73,7 +73,8 @@ async function check(log: PartitionLog): Promise<void> {
       for (let at = 0; at < bytes.length; at += bytes.readInt32BE(at + 8) + 12) {
         const base = Number(bytes.readBigInt64BE(at));
         const fill = bytes[at + bytes.readInt32BE(at + 8) + 11];
-        if (fill !== (base & 0xff)) throw new Error(`log ${log.key.partition}: not ${base}`);
+        if (fill !== (base & 0xff))
+          throw new Error(`log ${log.key.partition}: wrong payload at offset ${base}`);
       }
     }
     from = read.endOffset;
@@ -95,14 +96,14 @@ function append(log: PartitionLog): void {
 
 const logs = await openLogs();
 for (const log of logs) await check(log);
-for (const log of logs) tell(['end', log.key.partition, log.logStartOffset, log.logEndOffset]);
+for (const log of logs) print(['end', log.key.partition, log.logStartOffset, log.logEndOffset]);
 for (const log of logs) {
   log.setListener({
-    onStored: (storedEnd) => tell(['stored', log.key.partition, storedEnd]),
-    onFailure: ({ code }) => tell(['fatal', code]),
+    onStored: (storedEnd) => print(['stored', log.key.partition, storedEnd]),
+    onFailure: ({ code }) => print(['fatal', code]),
   });
 }
-tell(['running']);
+print(['running']);
 for (;;) {
   for (const log of logs) if (random.below(4) > 0) append(log);
   const log = logs[random.below(logCount)];
@@ -110,8 +111,8 @@ for (;;) {
   log.setHighWatermark(offset(Math.max(log.highWatermark, log.storedEnd - 20)));
   if (random.below(12) === 0) {
     const to = Math.max(log.highWatermark, log.logEndOffset - random.below(30));
-    tell(['cutting', log.key.partition, to]);
-    tell(['cut', log.key.partition, await log.truncateTo(offset(to), { keepCopy: false })]);
+    print(['truncating', log.key.partition, to]);
+    print(['truncated', log.key.partition, await log.truncateTo(offset(to), { keepCopy: false })]);
   }
   if (random.below(12) === 0) await log.deleteRecords(offset(Math.max(0, log.highWatermark - 50)));
   await new Promise((resolve) => setTimeout(resolve, random.below(4)));

@@ -1,7 +1,7 @@
 /**
- * Goal: a killed node has everything that it said to be stored, nothing twice, and always starts.
- * Method: a real process writes on the real disk and is killed with SIGKILL at random moments, 200
- * times, starts included; in half of the runs its file system also drops what was not flushed.
+ * Kills a process that writes to real logs at random moments, including during startup. Recovery
+ * must always succeed and keep everything reported as stored. The `lossy` mode also discards
+ * unflushed data.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,12 +9,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { plainCode } from '../support/plain-code.ts';
+import { bundleProgram } from '../support/bundle-program.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 const kills = Number(process.env['KILLS'] ?? 100);
 const seed = process.env['SEED'] ?? '1';
-const writer = await plainCode(fileURLToPath(new URL('./log-crash-writer.ts', import.meta.url)));
+const writer = await bundleProgram(
+  fileURLToPath(new URL('./log-crash-writer.ts', import.meta.url)),
+);
 let root = '';
 
 beforeAll(() => {
@@ -22,72 +24,72 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-/** What the parent knows of one log: no start may show less. */
-interface Known {
+/** The lower bound on a log's end offset after recovery. */
+interface ExpectedLog {
   stored: number;
-  /** Set while a cut is under way: what is told to be stored meanwhile may go with it. */
-  cuttingTo: number | undefined;
+  /** Set during a truncation, which may remove offsets already reported as stored. */
+  truncatingTo: number | undefined;
 }
 
-/** One life of the writer; resolves to what it printed. */
-function live(words: readonly string[], ms: number): Promise<string[]> {
+/** Runs the writer, kills it after `ms` and returns its output lines. */
+function runUntilKilled(args: readonly string[], ms: number): Promise<string[]> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [writer, ...words], {
+    const child = spawn(process.execPath, [writer, ...args], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let text = '';
     let timer: NodeJS.Timeout | undefined;
     child.stdout.on('data', (part: Buffer) => {
       text += part.toString();
-      // The moment is counted from when the program runs: loading it takes longer than its start.
+      // Time from the first output, because module loading takes longer than recovery.
       timer ??= setTimeout(() => child.kill('SIGKILL'), ms);
     });
-    // Far above what a start takes on a machine that is busy with other work.
-    const late = setTimeout(() => child.kill('SIGKILL'), 120_000);
+    // Generous, so that a slow start on a busy machine does not fail the test.
+    const watchdog = setTimeout(() => child.kill('SIGKILL'), 120_000);
     child.on('error', reject);
     child.on('close', (_, signal) => {
       clearTimeout(timer);
-      clearTimeout(late);
+      clearTimeout(watchdog);
       const lines = text.slice(0, text.lastIndexOf('\n') + 1).split('\n');
       if (signal === 'SIGKILL' && text.length > 0) resolve(lines);
-      else reject(new Error(`the writer ended by itself: ${lines.slice(-5).join(' | ')}`));
+      else reject(new Error(`the writer exited unexpectedly: ${lines.slice(-5).join(' | ')}`));
     });
   });
 }
 
-function note(known: Map<number, Known>, lines: readonly string[]): void {
+function checkOutput(expected: Map<number, ExpectedLog>, lines: readonly string[]): void {
   for (const line of lines) {
-    const [what = '', partition = '', value = '', more = ''] = line.split(' ');
-    const log = known.get(Number(partition)) ?? { stored: 0, cuttingTo: undefined };
-    known.set(Number(partition), log);
-    const least = Math.min(log.stored, log.cuttingTo ?? log.stored);
-    if (what === 'end') {
-      expect(Number(more), `log ${partition} after a start`).toBeGreaterThanOrEqual(least);
-      log.stored = Number(more);
-      log.cuttingTo = undefined;
-    } else if (what === 'stored') log.stored = Number(value);
-    else if (what === 'cutting') log.cuttingTo = Math.max(0, Number(value) - 3);
-    else if (what === 'cut') {
+    const [event = '', partition = '', value = '', endOffset = ''] = line.split(' ');
+    const log = expected.get(Number(partition)) ?? { stored: 0, truncatingTo: undefined };
+    expected.set(Number(partition), log);
+    const least = Math.min(log.stored, log.truncatingTo ?? log.stored);
+    if (event === 'end') {
+      expect(Number(endOffset), `log ${partition} after a start`).toBeGreaterThanOrEqual(least);
+      log.stored = Number(endOffset);
+      log.truncatingTo = undefined;
+    } else if (event === 'stored') log.stored = Number(value);
+    else if (event === 'truncating') log.truncatingTo = Math.max(0, Number(value) - 3);
+    else if (event === 'truncated') {
       log.stored = Number(value);
-      log.cuttingTo = undefined;
-    } else if (what === 'fatal') throw new Error(line);
+      log.truncatingTo = undefined;
+    } else if (event === 'fatal') throw new Error(line);
   }
 }
 
-describe.each(['kill', 'lossy'])('a writer killed at random moments (%s)', (mode) => {
-  test(`has everything stored after each of ${kills} kills`, { timeout: 900_000 }, async () => {
+describe.each(['kill', 'lossy'])('log recovery after SIGKILL (%s)', (mode) => {
+  test(`keeps every stored record across ${kills} kills`, { timeout: 900_000 }, async () => {
     const random = new SeededRandom(`${seed} ${mode}`);
     const path = join(root, mode);
-    const known = new Map<number, Known>();
+    const expected = new Map<number, ExpectedLog>();
     let running = 0;
-    for (let life = 0; life < kills; life++) {
-      const lines = await live([path, mode, `${seed}-${life}`], random.below(250));
-      note(known, lines);
+    for (let run = 0; run < kills; run++) {
+      const lines = await runUntilKilled([path, mode, `${seed}-${run}`], random.below(250));
+      checkOutput(expected, lines);
       if (lines.includes('running')) running++;
     }
     expect(running).toBeGreaterThan(kills / 2);
     let stored = 0;
-    for (const log of known.values()) stored += log.stored;
+    for (const log of expected.values()) stored += log.stored;
     expect(stored).toBeGreaterThan(100);
   });
 });

@@ -1,7 +1,4 @@
-/**
- * Goal: a full disk is a clean answer, nothing acknowledged is lost, and service resumes with space.
- * Method: a log on a tmpfs of one megabyte, filled until it refuses. Needs the right to mount one.
- */
+/** Fills a log on a 1 MiB tmpfs. Requires permission to mount one. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +20,7 @@ import { MemoryKeyValueStorage } from '../support/runtime/memory-key-value.ts';
 
 const mountPoint = mkdtempSync(join(tmpdir(), 'highwater-full-disk-'));
 
-function mounted(): boolean {
+function tryMount(): boolean {
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', mountPoint], {
       stdio: 'ignore',
@@ -34,10 +31,10 @@ function mounted(): boolean {
   }
 }
 
-const canMount = mounted();
+const canMount = tryMount();
 const title = canMount
-  ? 'a real full disk'
-  : 'a real full disk (skipped: no right to mount a tmpfs)';
+  ? 'a log on a full disk'
+  : 'a log on a full disk (skipped: cannot mount a tmpfs)';
 
 beforeAll(() => {
   if (canMount) mkdirSync(`${mountPoint}/data`);
@@ -56,7 +53,7 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
     logger: silentLogger,
     meta: await opener.open('/meta', { durability: 'synced', tables: logTables }),
     index: await opener.open('/index', { durability: 'unsynced', tables: indexTables }),
-    // No reserve: the disk itself has to say that it is full.
+    // Disable the free space reserve, so that writes hit a real ENOSPC.
     limits: { reserveBytes: -1e9 },
     configOf: () => defaultLogConfig,
     onFatal: (caught) => {
@@ -65,7 +62,7 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
   });
 }
 
-/** Resolves when everything accepted is stored, or the log said that it failed. */
+/** Resolves when all appends are stored, or with the failure. */
 function settled(log: PartitionLog): Promise<LogFailure | undefined> {
   return new Promise((resolve) => {
     log.setListener({
@@ -78,13 +75,13 @@ function settled(log: PartitionLog): Promise<LogFailure | undefined> {
 }
 
 describe.skipIf(!canMount)(title, () => {
-  test('refuses, keeps what it acknowledged, and goes on when there is space', async () => {
+  test('fails with DISK_FULL, keeps stored records and resumes when space is freed', async () => {
     const ballast = `${mountPoint}/ballast`;
     writeFileSync(ballast, Buffer.alloc(300_000));
     const data = await DataDirectory.open(nodeFileSystem(), `${mountPoint}/data`);
     const directory = await open(data);
     const [log] = await directory.create([keyOf(0)]);
-    if (log === undefined) throw new Error('one log is made');
+    if (log === undefined) throw new Error('the log was not created');
 
     let failure: LogFailure | undefined;
     let stored = 0;

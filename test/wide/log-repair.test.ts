@@ -1,15 +1,14 @@
 /**
- * Goal: compaction runs on every replica, bytes that go bad in a sealed segment are found without a
- * reader, and the replica is filled again from its leader, whoever it was. Method: a cluster in this
- * process whose scrub is fast; a byte of a segment file is flipped under a running node.
+ * Compaction, scrubbing and replica repair in an in-process cluster. Segment files are corrupted
+ * while their node is running.
  */
 import { mkdtemp, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
+import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { leaderWithIsr, until } from '../support/cluster-view.ts';
 
 const settings = {
   'session-ms': '10000',
@@ -18,7 +17,7 @@ const settings = {
 };
 const place = { topic: 'orders', partition: 0 };
 
-interface Scene {
+interface Fixture {
   readonly client: Client;
   readonly cluster: Cluster;
   readonly directory: string;
@@ -26,7 +25,7 @@ interface Scene {
 
 async function inCluster(
   config: Readonly<Record<string, string>>,
-  run: (scene: Scene) => Promise<void>,
+  run: (fixture: Fixture) => Promise<void>,
 ): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   try {
@@ -45,7 +44,7 @@ async function inCluster(
   }
 }
 
-/** Over a few keys, so that most are replaced. */
+/** Writes `count` records over seven keys, so that compaction can remove most of them. */
 async function fill(client: Client, count: number): Promise<void> {
   await using producer = client.producer({ acks: 'all' });
   for (let at = 0; at < count; at += 5) {
@@ -57,7 +56,7 @@ async function fill(client: Client, count: number): Promise<void> {
   }
 }
 
-async function folderOf(directory: string, node: number): Promise<string> {
+async function findLogDirectory(directory: string, node: number): Promise<string> {
   const logs = join(directory, `node-${node}`, 'logs');
   for (const name of await readdir(logs)) {
     const files = await readdir(join(logs, name));
@@ -66,25 +65,25 @@ async function folderOf(directory: string, node: number): Promise<string> {
   throw new Error(`node ${node} has no log`);
 }
 
-async function segmentsOf(directory: string, node: number): Promise<string[]> {
-  const folder = await folderOf(directory, node);
+async function listSegments(directory: string, node: number): Promise<string[]> {
+  const folder = await findLogDirectory(directory, node);
   const names = (await readdir(folder)).filter((name) => name.endsWith('.log')).sort();
   return names.map((name) => join(folder, name));
 }
 
-async function bytesOf(directory: string, node: number): Promise<number> {
-  const sizes = await Promise.all((await segmentsOf(directory, node)).map((path) => stat(path)));
+async function logBytes(directory: string, node: number): Promise<number> {
+  const sizes = await Promise.all((await listSegments(directory, node)).map((path) => stat(path)));
   return sizes.reduce((sum, { size }) => sum + size, 0);
 }
 
-/** The segment that was damaged is as good as its copy elsewhere. */
-async function isAsElsewhere(directory: string, victim: number): Promise<boolean> {
-  const [own = ''] = await segmentsOf(directory, victim);
-  const [other = ''] = await segmentsOf(directory, (victim % 3) + 1);
+/** Whether the victim's first segment is identical to another replica's. */
+async function matchesOtherReplica(directory: string, victim: number): Promise<boolean> {
+  const [own = ''] = await listSegments(directory, victim);
+  const [other = ''] = await listSegments(directory, (victim % 3) + 1);
   return (await readFile(own)).equals(await readFile(other));
 }
 
-async function flip(path: string): Promise<void> {
+async function corruptByte(path: string): Promise<void> {
   const file = await open(path, 'r+');
   try {
     const byte = Buffer.alloc(1);
@@ -96,7 +95,7 @@ async function flip(path: string): Promise<void> {
   }
 }
 
-async function valuesOf(client: Client): Promise<string[]> {
+async function readValues(client: Client): Promise<string[]> {
   const values: string[] = [];
   for await (const record of client.reader({ ...place, from: 'earliest', to: 'latest' })) {
     values.push(
@@ -108,77 +107,79 @@ async function valuesOf(client: Client): Promise<string[]> {
   return values;
 }
 
-test('a compacted topic shrinks on the leader and on its followers, and keeps the newest of each key', () =>
-  inCluster(
-    { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' },
-    async ({ client, directory }) => {
-      await fill(client, 400);
-      for (const node of [1, 2, 3]) {
-        await until(
-          () => bytesOf(directory, node),
-          (bytes) => bytes < 30_000,
-          `the log of node ${node} is compacted`,
+describe('replicated log maintenance', () => {
+  test('compaction shrinks every replica and keeps the latest value of each key', () =>
+    inCluster(
+      { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' },
+      async ({ client, directory }) => {
+        await fill(client, 400);
+        for (const node of [1, 2, 3]) {
+          await until(
+            () => logBytes(directory, node),
+            (bytes) => bytes < 30_000,
+            `the log of node ${node} to be compacted`,
+          );
+        }
+        const values = await readValues(client);
+        expect(values.slice(-7)).toEqual(
+          Array.from({ length: 7 }, (_, index) => `value ${393 + index}`),
         );
-      }
-      const values = await valuesOf(client);
-      expect(values.slice(-7)).toEqual(
-        Array.from({ length: 7 }, (_, index) => `value ${393 + index}`),
-      );
-      await leaderWithIsr(client, place, 3);
-    },
-  ));
+        await waitForLeader(client, place, 3);
+      },
+    ));
 
-test.each([
-  ['a follower', 'while records are written', 20],
-  ['a follower', 'though nothing is written', 0],
-  ['the leader', 'while records are written', 20],
-] as const)(
-  'bad bytes in a segment of %s are found, kept aside and filled again %s',
-  (who, _when, more) =>
-    inCluster({}, async ({ client, directory }) => {
+  test.each([
+    ['a follower', 'while records are written', 20],
+    ['a follower', 'while the partition is idle', 0],
+    ['the leader', 'while records are written', 20],
+  ] as const)(
+    'a corrupt segment on %s is quarantined and replicated again %s',
+    (role, _when, more) =>
+      inCluster({}, async ({ client, directory }) => {
+        await fill(client, 200);
+        const leader = await waitForLeader(client, place, 3);
+        const victim = role === 'the leader' ? leader : (leader % 3) + 1;
+        const [first] = await listSegments(directory, victim);
+        await corruptByte(first ?? '');
+        const quarantine = join(directory, `node-${victim}`, 'kept');
+        await until(
+          () => readdir(quarantine).catch(() => []),
+          (names) => names.length > 0,
+          'the corrupt data to be quarantined',
+        );
+        await fill(client, more);
+        await until(
+          async () => {
+            const expectedBytes = await logBytes(directory, (victim % 3) + 1);
+            const repaired = await matchesOtherReplica(directory, victim);
+            return expectedBytes === (await logBytes(directory, victim).catch(() => 0)) && repaired;
+          },
+          (isRepaired) => isRepaired,
+          'the log to be repaired',
+        );
+        await waitForLeader(client, place, 3);
+        expect(await readValues(client)).toHaveLength(200 + more);
+      }),
+  );
+
+  test('an active segment deleted from a running leader is restored from another replica', () =>
+    inCluster({}, async ({ client, cluster, directory }) => {
       await fill(client, 200);
-      const leader = await leaderWithIsr(client, place, 3);
-      const victim = who === 'the leader' ? leader : (leader % 3) + 1;
-      const [first] = await segmentsOf(directory, victim);
-      await flip(first ?? '');
-      const kept = join(directory, `node-${victim}`, 'kept');
+      await waitForLeader(client, place, 3);
+      // A clean restart checkpoints each log's end offset.
+      for (const node of [1, 2, 3]) {
+        await cluster.restart(node);
+        await waitForLeader(client, place, 3);
+      }
+      const victim = await waitForLeader(client, place, 3);
+      const expectedBytes = await logBytes(directory, victim);
+      await rm((await listSegments(directory, victim)).at(-1) ?? '');
       await until(
-        () => readdir(kept).catch(() => []),
-        (names) => names.length > 0,
-        'the bad bytes are kept aside',
+        () => logBytes(directory, victim).catch(() => 0),
+        (bytes) => bytes === expectedBytes,
+        'the log to be repaired',
       );
-      await fill(client, more);
-      await until(
-        async () => {
-          const whole = await bytesOf(directory, (victim % 3) + 1);
-          const repaired = await isAsElsewhere(directory, victim);
-          return whole === (await bytesOf(directory, victim).catch(() => 0)) && repaired;
-        },
-        (isMended) => isMended,
-        'its log has all bytes again',
-      );
-      await leaderWithIsr(client, place, 3);
-      expect(await valuesOf(client)).toHaveLength(200 + more);
-    }),
-);
-
-test('a last segment that is removed under a leader is copied from another replica', () =>
-  inCluster({}, async ({ client, cluster, directory }) => {
-    await fill(client, 200);
-    await leaderWithIsr(client, place, 3);
-    // Where each log ends is on record after this.
-    for (const node of [1, 2, 3]) {
-      await cluster.restart(node);
-      await leaderWithIsr(client, place, 3);
-    }
-    const victim = await leaderWithIsr(client, place, 3);
-    const whole = await bytesOf(directory, victim);
-    await rm((await segmentsOf(directory, victim)).at(-1) ?? '');
-    await until(
-      () => bytesOf(directory, victim).catch(() => 0),
-      (bytes) => bytes === whole,
-      'its log has all bytes again',
-    );
-    await leaderWithIsr(client, place, 3);
-    expect(await valuesOf(client)).toHaveLength(200);
-  }));
+      await waitForLeader(client, place, 3);
+      expect(await readValues(client)).toHaveLength(200);
+    }));
+});

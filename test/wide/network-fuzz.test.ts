@@ -1,16 +1,13 @@
-/**
- * Goal: nothing that strangers send to its ports costs a node its readiness, its memory or a record.
- * Method: a real process under random attacks on its three ports; `npm run fuzz -- network` goes on longer.
- */
+/** A short run of `npm run fuzz -- network`. */
 import { expect, test } from 'vitest';
-import { besiege } from '../fuzz/network/siege.ts';
+import { fuzzNetwork } from '../fuzz/network/network-fuzzer.ts';
 
 const kinds = 8;
 
-test('a node under attack on all its ports stays ready, keeps its memory and every record', async () => {
+test('a node fuzzed on all ports stays ready, keeps its memory bounded and loses no record', async () => {
   const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000);
-  const report = await besiege({ seed, seconds: 12 });
-  expect({ seed, faults: report.faults }).toEqual({ seed, faults: [] });
+  const report = await fuzzNetwork({ seed, seconds: 12 });
+  expect({ seed, violations: report.violations }).toEqual({ seed, violations: [] });
   expect(report.attacks.size).toBe(kinds);
   expect(report.acknowledged).toBeGreaterThan(100);
 });

@@ -1,6 +1,6 @@
 /**
- * The package as its users meet it: packed, installed into an empty folder, run, imported, type-checked.
- * Installing asks the package registry for the dependencies, as `npm ci` did before.
+ * Packs the package, installs it into an empty project and uses it from there. Installing needs the
+ * package registry.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import {
@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'highwater-package-'));
@@ -35,110 +35,112 @@ beforeAll(async () => {
 afterAll(async () => {
   if (dev !== undefined && dev.exitCode === null) {
     const ended = new Promise((resolve) => dev?.once('exit', resolve));
-    // The whole group: npx does not pass the signal on to what it started.
+    // Signal the process group, because npx does not forward signals.
     if (dev.pid !== undefined) process.kill(-dev.pid, 'SIGTERM');
     await ended;
   }
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('a cluster is started with `npx highwater dev`, written to and read', async () => {
-  const brokers = await startDev();
-  const at = ['--brokers', brokers];
-  const created = await npx(['topic', 'create', 'orders', '--partitions', '3', ...at]);
-  expect(created.code, created.err).toBe(0);
-  const produced = await npx(['produce', 'orders', '--json', ...at], 'hello\nworld\n');
-  expect(JSON.parse(produced.out)).toEqual({ topic: 'orders', written: 2, degraded: 0 });
-  const consumed = await npx(['consume', 'orders', ...at]);
-  expect(consumed.out.trimEnd().split('\n').sort()).toEqual(['hello', 'world']);
-  expect(consumed.code).toBe(0);
-});
+describe('the installed package', () => {
+  it('starts a cluster with `npx highwater dev`, produces and consumes', async () => {
+    const brokers = await startDev();
+    const at = ['--brokers', brokers];
+    const created = await npx(['topic', 'create', 'orders', '--partitions', '3', ...at]);
+    expect(created.code, created.err).toBe(0);
+    const produced = await npx(['produce', 'orders', '--json', ...at], 'hello\nworld\n');
+    expect(JSON.parse(produced.out)).toEqual({ topic: 'orders', written: 2, degraded: 0 });
+    const consumed = await npx(['consume', 'orders', ...at]);
+    expect(consumed.out.trimEnd().split('\n').sort()).toEqual(['hello', 'world']);
+    expect(consumed.code).toBe(0);
+  });
 
-it('a CommonJS program requires it', async () => {
-  const program = `const { connect, HighwaterError } = require('highwater');
+  it('can be required from CommonJS', async () => {
+    const program = `const { connect, HighwaterError } = require('highwater');
     const { startCluster } = require('highwater/testing');
     console.log(typeof connect, typeof HighwaterError, typeof startCluster);`;
-  const { out, code } = await run(process.execPath, ['-e', program]);
-  expect(out.trim()).toBe('function function function');
-  expect(code).toBe(0);
-});
-
-it('the program of the dashboard is in it', () => {
-  const installed = join(folder, 'node_modules/highwater/dist/client/console/app.js');
-  expect(existsSync(installed)).toBe(true);
-});
-
-it('its documents link only to what is in it', () => {
-  const installed = join(folder, 'node_modules/highwater');
-  const linked = readdirSync(installed, { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.md') && !path.startsWith('node_modules'))
-    .flatMap((path) => {
-      const links = readFileSync(join(installed, path), 'utf8').match(
-        /(?<=\]\()(?!https?:)[^)#]+/g,
-      );
-      return (links ?? []).map((link) => join(path, '..', link));
-    });
-  expect(linked).toContain('docs/operations.md');
-  expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
-});
-
-it('the contracts for other languages are in it', async () => {
-  const resolved = `console.log(require.resolve('highwater/proto/highwater/v1/produce.proto'))`;
-  expect((await run(process.execPath, ['-e', resolved])).code).toBe(0);
-});
-
-it.each(['nodenext', 'bundler'])(
-  'its types and the examples hold with module resolution %s',
-  async (moduleResolution) => {
-    cpSync(join(root, 'docs/examples'), join(folder, 'examples'), {
-      recursive: true,
-      filter: (path) => !path.endsWith('tsconfig.json') && !path.includes('vitest'),
-    });
-    const compilerOptions = {
-      target: 'es2023',
-      lib: ['es2023', 'esnext.disposable'],
-      module: moduleResolution === 'nodenext' ? 'nodenext' : 'esnext',
-      moduleResolution,
-      strict: true,
-      noEmit: true,
-      exactOptionalPropertyTypes: true,
-      noUncheckedIndexedAccess: true,
-      allowImportingTsExtensions: true,
-      types: ['node'],
-      typeRoots: [join(root, 'node_modules/@types')],
-    };
-    const config = { compilerOptions, include: ['examples'] };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
-    writeFileSync(join(folder, 'examples/package.json'), '{ "type": "module" }\n');
-    const compiler = join(root, 'node_modules/typescript/bin/tsc6');
-    const { out, code } = await run(process.execPath, [compiler, '-p', '.']);
-    expect(out).toBe('');
+    const { out, code } = await run(process.execPath, ['-e', program]);
+    expect(out.trim()).toBe('function function function');
     expect(code).toBe(0);
-  },
-);
+  });
 
-it('a program that uses the client is bundled to CommonJS', async () => {
-  const program = `import { connect } from 'highwater';
+  it('includes the web console script', () => {
+    const installed = join(folder, 'node_modules/highwater/dist/client/console/app.js');
+    expect(existsSync(installed)).toBe(true);
+  });
+
+  it('has no broken relative links in its documentation', () => {
+    const installed = join(folder, 'node_modules/highwater');
+    const linked = readdirSync(installed, { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.md') && !path.startsWith('node_modules'))
+      .flatMap((path) => {
+        const links = readFileSync(join(installed, path), 'utf8').match(
+          /(?<=\]\()(?!https?:)[^)#]+/g,
+        );
+        return (links ?? []).map((link) => join(path, '..', link));
+      });
+    expect(linked).toContain('docs/operations.md');
+    expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
+  });
+
+  it('exports the .proto files', async () => {
+    const resolved = `console.log(require.resolve('highwater/proto/highwater/v1/produce.proto'))`;
+    expect((await run(process.execPath, ['-e', resolved])).code).toBe(0);
+  });
+
+  it.each(['nodenext', 'bundler'])(
+    'type-checks the examples with module resolution %s',
+    async (moduleResolution) => {
+      cpSync(join(root, 'docs/examples'), join(folder, 'examples'), {
+        recursive: true,
+        filter: (path) => !path.endsWith('tsconfig.json') && !path.includes('vitest'),
+      });
+      const compilerOptions = {
+        target: 'es2023',
+        lib: ['es2023', 'esnext.disposable'],
+        module: moduleResolution === 'nodenext' ? 'nodenext' : 'esnext',
+        moduleResolution,
+        strict: true,
+        noEmit: true,
+        exactOptionalPropertyTypes: true,
+        noUncheckedIndexedAccess: true,
+        allowImportingTsExtensions: true,
+        types: ['node'],
+        typeRoots: [join(root, 'node_modules/@types')],
+      };
+      const config = { compilerOptions, include: ['examples'] };
+      writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
+      writeFileSync(join(folder, 'examples/package.json'), '{ "type": "module" }\n');
+      const compiler = join(root, 'node_modules/typescript/bin/tsc6');
+      const { out, code } = await run(process.execPath, [compiler, '-p', '.']);
+      expect(out).toBe('');
+      expect(code).toBe(0);
+    },
+  );
+
+  it('lets the client be bundled to CommonJS', async () => {
+    const program = `import { connect } from 'highwater';
     connect({ brokers: ['127.0.0.1:1'], connectTimeoutMs: 50 }).catch((e) => console.log(e.code));`;
-  writeFileSync(join(folder, 'program.mjs'), program);
-  const native = ['@node-rs/crc32', 'snappy', 'lz4-napi'].map((name) => `--external:${name}`);
-  const words = ['program.mjs', '--bundle', '--platform=node', '--outfile=bundle.cjs', ...native];
-  const bundled = await run(join(root, 'node_modules/.bin/esbuild'), words);
-  expect(bundled.code, bundled.err).toBe(0);
-  const { out, err } = await run(process.execPath, ['bundle.cjs']);
-  expect(err).toBe('');
-  expect(out.trim()).toBe('CONNECTION_LOST');
-});
+    writeFileSync(join(folder, 'program.mjs'), program);
+    const native = ['@node-rs/crc32', 'snappy', 'lz4-napi'].map((name) => `--external:${name}`);
+    const args = ['program.mjs', '--bundle', '--platform=node', '--outfile=bundle.cjs', ...native];
+    const bundled = await run(join(root, 'node_modules/.bin/esbuild'), args);
+    expect(bundled.code, bundled.err).toBe(0);
+    const { out, err } = await run(process.execPath, ['bundle.cjs']);
+    expect(err).toBe('');
+    expect(out.trim()).toBe('CONNECTION_LOST');
+  });
 
-it('the client loads where the server and what it needs are not there', async () => {
-  const installed = join(folder, 'node_modules');
-  for (const name of ['lmdb', 'pino', 'highwater/dist/broker', 'highwater/dist/controller'])
-    rmSync(join(installed, name), { recursive: true });
-  const program = `import { connect } from 'highwater';
+  it('loads the client without the server code or its dependencies', async () => {
+    const installed = join(folder, 'node_modules');
+    for (const name of ['lmdb', 'pino', 'highwater/dist/broker', 'highwater/dist/controller'])
+      rmSync(join(installed, name), { recursive: true });
+    const program = `import { connect } from 'highwater';
     await connect({ brokers: ['127.0.0.1:1'], connectTimeoutMs: 50 }).catch((e) => console.log(e.code));`;
-  const { out, err } = await run(process.execPath, ['--input-type=module', '-e', program]);
-  expect(err).toBe('');
-  expect(out.trim()).toBe('CONNECTION_LOST');
+    const { out, err } = await run(process.execPath, ['--input-type=module', '-e', program]);
+    expect(err).toBe('');
+    expect(out.trim()).toBe('CONNECTION_LOST');
+  });
 });
 
 /** Starts a development cluster and resolves to its brokers. */
@@ -151,25 +153,25 @@ function startDev(): Promise<string> {
   return new Promise((resolve, reject) => {
     child.once('exit', (code) => reject(new Error(`dev ended with ${code}`)));
     createInterface({ input: child.stdout }).on('line', (line) => {
-      const told = JSON.parse(line) as { readonly brokers: readonly string[] };
-      resolve(told.brokers.join(','));
+      const status = JSON.parse(line) as { readonly brokers: readonly string[] };
+      resolve(status.brokers.join(','));
     });
   });
 }
 
-function npx(words: readonly string[], input = ''): ReturnType<typeof run> {
-  return run('npx', ['--no', 'highwater', ...words], folder, input);
+function npx(args: readonly string[], input = ''): ReturnType<typeof run> {
+  return run('npx', ['--no', 'highwater', ...args], folder, input);
 }
 
 function run(
   program: string,
-  words: readonly string[],
+  args: readonly string[],
   cwd = folder,
   input = '',
 ): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
   return new Promise((resolve) => {
     const options = { cwd, env: { ...process.env, NODE_OPTIONS: '' }, timeout: 200_000 };
-    const child = execFile(program, [...words], options, (_error, out, err) =>
+    const child = execFile(program, [...args], options, (_error, out, err) =>
       resolve({ code: child.exitCode ?? -1, out, err }),
     );
     child.stdin?.end(input);

@@ -1,4 +1,4 @@
-/** A real node that clients reach only through an HTTP/2 proxy. Both end with the test. */
+/** Starts a node behind an HTTP/2 proxy. Both are closed when the test finishes. */
 import type { Http2Server } from 'node:http2';
 import { onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';

@@ -1,11 +1,11 @@
-/** Processes that speak TLS and ask for tokens: who is let in, and what each role may do. */
+/** Authentication and authorization in a process cluster with TLS and tokens. */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ConnectOptions, connect } from '../../client/index.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
@@ -19,7 +19,7 @@ import type { RpcChannel, StreamMethod, UnaryMethod } from '../../proto/runtime/
 import { ProcessCluster } from '../support/process-cluster.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'highwater-tls-'));
-const at = (name: string): string => join(folder, name);
+const pathTo = (name: string): string => join(folder, name);
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
@@ -27,7 +27,7 @@ beforeAll(async () => {
   makeAuthority('other');
   makeCertificate('node', 'authority');
   writeFileSync(
-    at('tokens'),
+    pathTo('tokens'),
     [
       '# token principal roles',
       'admin-secret operator admin,produce,read,consume',
@@ -38,11 +38,11 @@ beforeAll(async () => {
   cluster = await ProcessCluster.start({
     nodes: 3,
     settings: {
-      'tls-cert': at('node.pem'),
-      'tls-key': at('node.key'),
-      'tls-ca': at('authority.pem'),
+      'tls-cert': pathTo('node.pem'),
+      'tls-key': pathTo('node.key'),
+      'tls-ca': pathTo('authority.pem'),
       'tls-client-auth': 'none',
-      'tokens-file': at('tokens'),
+      'tokens-file': pathTo('tokens'),
     },
   });
   await using operator = await client({ token: 'admin-secret' });
@@ -55,107 +55,117 @@ afterAll(async () => {
 });
 
 function client(options: Partial<ConnectOptions>): ReturnType<typeof connect> {
-  const tls = { authority: readFileSync(at('authority.pem')) };
+  const tls = { authority: readFileSync(pathTo('authority.pem')) };
   return connect({ brokers: cluster.brokers, connectTimeoutMs: 3_000, tls, ...options });
 }
 
-it('a producer writes and a reader reads, over TLS and with a token each', async () => {
-  await using shop = await client({ token: 'write-secret' });
-  await using report = await client({ token: 'read-secret' });
-  await shop.producer({ acks: 'all' }).send({ topic: 'orders', value: 'book' });
-  const values: string[] = [];
-  for await (const record of report.reader({ topic: 'orders', from: 'earliest', to: 'latest' }))
-    values.push(record.text());
-  expect(values).toEqual(['book']);
-});
-
-it('who may read may not write, and who may write may not administrate', async () => {
-  await using report = await client({ token: 'read-secret' });
-  const sent = report.producer({ idempotent: false }).send({ topic: 'orders', value: 'x' });
-  await expect(sent).rejects.toMatchObject({ code: 'PERMISSION_DENIED', outcome: 'not-written' });
-  const idempotent = report.producer().send({ topic: 'orders', value: 'x' });
-  await expect(idempotent).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
-  await using shop = await client({ token: 'write-secret' });
-  await expect(shop.admin.deleteTopic('orders')).rejects.toMatchObject({
-    code: 'PERMISSION_DENIED',
+describe('a cluster with TLS and tokens', () => {
+  it('serves authorized producers and readers', async () => {
+    await using shop = await client({ token: 'write-secret' });
+    await using report = await client({ token: 'read-secret' });
+    await shop.producer({ acks: 'all' }).send({ topic: 'orders', value: 'book' });
+    const values: string[] = [];
+    for await (const record of report.reader({ topic: 'orders', from: 'earliest', to: 'latest' }))
+      values.push(record.text());
+    expect(values).toEqual(['book']);
   });
-});
 
-it('a wrong authority, no TLS, no token and a wrong token are refused', async () => {
-  const other = { authority: readFileSync(at('other.pem')) };
-  await expect(client({ token: 'admin-secret', tls: other })).rejects.toMatchObject({
-    code: 'CONNECTION_LOST',
+  it('denies writes to a read-only token and admin requests to a producer token', async () => {
+    await using report = await client({ token: 'read-secret' });
+    const sent = report.producer({ idempotent: false }).send({ topic: 'orders', value: 'x' });
+    await expect(sent).rejects.toMatchObject({ code: 'PERMISSION_DENIED', outcome: 'not-written' });
+    const idempotent = report.producer().send({ topic: 'orders', value: 'x' });
+    await expect(idempotent).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    await using shop = await client({ token: 'write-secret' });
+    await expect(shop.admin.deleteTopic('orders')).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+    });
   });
-  await expect(
-    connect({ brokers: cluster.brokers, connectTimeoutMs: 1_000, token: 'admin-secret' }),
-  ).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
-  await expect(client({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
-  await expect(client({ token: 'guessed' })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
-});
 
-it('no method of any service answers a stranger', async () => {
-  const tls = () => ({ authority: readFileSync(at('authority.pem')) });
-  const channel = new GrpcConnector({ clock: nodeClock, tls }).connect(
-    cluster.node(1).grpc,
-    'test',
-  );
-  const services = [adminService, groupService, produceService, metadataService, fetchService];
-  const codes = new Map<string, string | undefined>();
-  for (const method of services.flatMap((service) => Object.values(service) as AnyMethod[]))
-    codes.set(method.path, await refusalOf(channel, method));
-  await channel.close();
-  expect(codes.size).toBeGreaterThan(25);
-  expect([...codes].filter(([, code]) => code !== 'UNAUTHENTICATED')).toEqual([]);
-});
+  it('rejects a wrong CA, plaintext, a missing token and an invalid token', async () => {
+    const other = { authority: readFileSync(pathTo('other.pem')) };
+    await expect(client({ token: 'admin-secret', tls: other })).rejects.toMatchObject({
+      code: 'CONNECTION_LOST',
+    });
+    await expect(
+      connect({ brokers: cluster.brokers, connectTimeoutMs: 1_000, token: 'admin-secret' }),
+    ).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
+    await expect(client({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    await expect(client({ token: 'guessed' })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+  });
 
-it('a client with a certificate is who the tokens file says of its subject', async () => {
-  makeCertificate('both', 'authority', 'serverAuth,clientAuth');
-  for (const name of ['anna', 'stranger']) makeCertificate(name, 'authority', 'clientAuth');
-  writeFileSync(at('subjects'), 'cert:CN=anna anna read\n');
-  const files = { 'tls-cert': at('both.pem'), 'tls-key': at('both.key') };
-  const settings = { ...files, 'tls-ca': at('authority.pem'), 'tokens-file': at('subjects') };
-  const mutual = await ProcessCluster.start({ nodes: 1, settings });
-  const as = (name: string) => {
-    const [authority, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map(
-      (file) => readFileSync(at(file)),
-    ) as [Buffer, Buffer, Buffer];
-    return client({ brokers: mutual.brokers, tls: { authority, certificate, key } });
-  };
-  try {
-    await using anna = await as('anna');
-    expect(await anna.admin.listTopics()).toEqual([]);
-    const creating = anna.admin.createTopic({ name: 'orders', partitions: 1 });
-    await expect(creating).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
-    await expect(as('stranger')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
-  } finally {
-    await mutual.stop();
-  }
-});
+  it('rejects unauthenticated calls to every public method', async () => {
+    const tls = () => ({ authority: readFileSync(pathTo('authority.pem')) });
+    const channel = new GrpcConnector({ clock: nodeClock, tls }).connect(
+      cluster.node(1).grpc,
+      'test',
+    );
+    const services = [adminService, groupService, produceService, metadataService, fetchService];
+    const codes = new Map<string, string | undefined>();
+    for (const method of services.flatMap((service) => Object.values(service) as AnyMethod[]))
+      codes.set(method.path, await rejectionCode(channel, method));
+    await channel.close();
+    expect(codes.size).toBeGreaterThan(25);
+    expect([...codes].filter(([, code]) => code !== 'UNAUTHENTICATED')).toEqual([]);
+  });
 
-it('renewed certificates are shown on both ports without a restart, and the cluster goes on', async () => {
-  const ports = cluster.nodes.flatMap((node) => [node.grpc, node.peer]);
-  const before = await Promise.all(ports.map(shownAt));
-  expect(new Set(before).size).toBe(1);
-  makeCertificate('renewed', 'authority');
-  copyFileSync(at('renewed.key'), at('node.key'));
-  copyFileSync(at('renewed.pem'), at('node.pem'));
-  for (const { pid } of cluster.nodes) process.kill(pid, 'SIGHUP');
-  const renewed = new X509Certificate(readFileSync(at('renewed.pem'))).fingerprint256;
-  await expect
-    .poll(async () => new Set(await Promise.all(ports.map(shownAt))), { timeout: 20_000 })
-    .toEqual(new Set([renewed]));
-  await cluster.node(3).kill('SIGKILL');
-  cluster.node(3).start();
-  await cluster.node(3).ready();
-  await using shop = await client({ token: 'write-secret' });
-  const { storedBy } = await shop.producer({ acks: 'all' }).send({ topic: 'orders', value: 'pen' });
-  expect(storedBy.length).toBeGreaterThanOrEqual(2);
+  it('maps a client certificate subject to its principal in the tokens file', async () => {
+    makeCertificate('both', 'authority', 'serverAuth,clientAuth');
+    for (const name of ['anna', 'unlisted']) makeCertificate(name, 'authority', 'clientAuth');
+    writeFileSync(pathTo('subjects'), 'cert:CN=anna anna read\n');
+    const files = { 'tls-cert': pathTo('both.pem'), 'tls-key': pathTo('both.key') };
+    const settings = {
+      ...files,
+      'tls-ca': pathTo('authority.pem'),
+      'tokens-file': pathTo('subjects'),
+    };
+    const mutual = await ProcessCluster.start({ nodes: 1, settings });
+    const connectAs = (name: string) => {
+      const [authority, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map(
+        (file) => readFileSync(pathTo(file)),
+      ) as [Buffer, Buffer, Buffer];
+      return client({ brokers: mutual.brokers, tls: { authority, certificate, key } });
+    };
+    try {
+      await using anna = await connectAs('anna');
+      expect(await anna.admin.listTopics()).toEqual([]);
+      const creating = anna.admin.createTopic({ name: 'orders', partitions: 1 });
+      await expect(creating).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+      await expect(connectAs('unlisted')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    } finally {
+      await mutual.stop();
+    }
+  });
+
+  it('reloads certificates on the client and peer ports on SIGHUP and keeps replicating', async () => {
+    const ports = cluster.nodes.flatMap((node) => [node.grpc, node.peer]);
+    const before = await Promise.all(ports.map(servedFingerprint));
+    expect(new Set(before).size).toBe(1);
+    makeCertificate('renewed', 'authority');
+    copyFileSync(pathTo('renewed.key'), pathTo('node.key'));
+    copyFileSync(pathTo('renewed.pem'), pathTo('node.pem'));
+    for (const { pid } of cluster.nodes) process.kill(pid, 'SIGHUP');
+    const renewed = new X509Certificate(readFileSync(pathTo('renewed.pem'))).fingerprint256;
+    await expect
+      .poll(async () => new Set(await Promise.all(ports.map(servedFingerprint))), {
+        timeout: 20_000,
+      })
+      .toEqual(new Set([renewed]));
+    await cluster.node(3).kill('SIGKILL');
+    cluster.node(3).start();
+    await cluster.node(3).ready();
+    await using shop = await client({ token: 'write-secret' });
+    const { storedBy } = await shop
+      .producer({ acks: 'all' })
+      .send({ topic: 'orders', value: 'pen' });
+    expect(storedBy.length).toBeGreaterThanOrEqual(2);
+  });
 });
 
 type AnyMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
 
-/** How a request without any field is refused; undefined if it is answered. */
-function refusalOf(channel: RpcChannel, method: AnyMethod): Promise<string | undefined> {
+/** Sends an empty request and returns its error code, or undefined if it succeeds. */
+function rejectionCode(channel: RpcChannel, method: AnyMethod): Promise<string | undefined> {
   const request = method.request.decode(Buffer.alloc(0));
   if (method.kind === 'unary') {
     return channel.unary(method, request, { deadlineMs: 10_000 }).then(
@@ -169,8 +179,8 @@ function refusalOf(channel: RpcChannel, method: AnyMethod): Promise<string | und
   });
 }
 
-/** The certificate that is shown at an address, whether it lets strangers in or not. */
-function shownAt(address: string): Promise<string> {
+/** Returns the fingerprint of the certificate served at `address`, without authenticating. */
+function servedFingerprint(address: string): Promise<string> {
   const [host = '', port = ''] = address.split(':');
   return new Promise((resolve, reject) => {
     const socket = connectTls(
@@ -187,25 +197,25 @@ function shownAt(address: string): Promise<string> {
 function makeAuthority(name: string): void {
   openssl(
     ...['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'],
-    ...['-days', '2', '-subj', `/CN=${name}`, '-keyout', at(`${name}.key`)],
-    ...['-out', at(`${name}.pem`)],
+    ...['-days', '2', '-subj', `/CN=${name}`, '-keyout', pathTo(`${name}.key`)],
+    ...['-out', pathTo(`${name}.pem`)],
   );
 }
 
 function makeCertificate(name: string, authority: string, uses?: string): void {
   openssl(
     ...['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'],
-    ...['-subj', `/CN=${name}`, '-keyout', at(`${name}.key`), '-out', at(`${name}.csr`)],
+    ...['-subj', `/CN=${name}`, '-keyout', pathTo(`${name}.key`), '-out', pathTo(`${name}.csr`)],
   );
   const usage = uses === undefined ? '' : `extendedKeyUsage=${uses}\n`;
-  writeFileSync(at('names'), `subjectAltName=IP:127.0.0.1,DNS:localhost\n${usage}`);
+  writeFileSync(pathTo('names'), `subjectAltName=IP:127.0.0.1,DNS:localhost\n${usage}`);
   openssl(
-    ...['x509', '-req', '-in', at(`${name}.csr`), '-days', '2', '-CAcreateserial'],
-    ...['-CA', at(`${authority}.pem`), '-CAkey', at(`${authority}.key`)],
-    ...['-extfile', at('names'), '-out', at(`${name}.pem`)],
+    ...['x509', '-req', '-in', pathTo(`${name}.csr`), '-days', '2', '-CAcreateserial'],
+    ...['-CA', pathTo(`${authority}.pem`), '-CAkey', pathTo(`${authority}.key`)],
+    ...['-extfile', pathTo('names'), '-out', pathTo(`${name}.pem`)],
   );
 }
 
-function openssl(...words: string[]): void {
-  execFileSync('openssl', words, { stdio: 'pipe' });
+function openssl(...args: string[]): void {
+  execFileSync('openssl', args, { stdio: 'pipe' });
 }

@@ -1,6 +1,6 @@
 /**
- * Goal: a proxy that resets single streams, as one does at its timeouts and reloads, costs no record and ends no client.
- * Method: a real node behind an HTTP/2 proxy, which resets calls of every method with every usual code.
+ * Proxies reset individual HTTP/2 streams on timeouts and reloads. This test resets the first call
+ * of each method, and later ones periodically. Clients must recover without losing records.
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
@@ -10,17 +10,17 @@ import { proxiedNode } from './proxied-node.ts';
 const records = 200;
 
 it.each(['CANCEL', 'INTERNAL_ERROR', 'PROTOCOL_ERROR', 'NO_ERROR'] as const)(
-  'every record is written once and handled where streams are reset with %s',
+  'every record is written once and consumed when a proxy resets streams with %s',
   async (name) => {
     const { address, proxy } = await proxiedNode();
     const called = new Set<string | undefined>();
-    let parts = 0;
+    let chunks = 0;
     let resets = 0;
     proxy.on('stream', (stream: ServerHttp2Stream, { ':path': path }) => {
       const isFirst = !called.has(path);
       called.add(path);
       stream.on('data', () => {
-        if (!isFirst && ++parts % 11 !== 0) return;
+        if (!isFirst && ++chunks % 11 !== 0) return;
         resets++;
         stream.close(constants[`NGHTTP2_${name}`]);
       });

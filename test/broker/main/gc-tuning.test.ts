@@ -3,13 +3,13 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { plainCode } from '../../support/plain-code.ts';
+import { bundleProgram } from '../../support/bundle-program.ts';
 
 describe('tuneGarbageCollector', () => {
   it('collects 1 GB of batches in a small young generation with few full marks', async () => {
     const source = fileURLToPath(new URL('gc-workload-process.ts', import.meta.url));
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [
-      await plainCode(source),
+      await bundleProgram(source),
     ]);
     // V8 reports unknown flags on stderr.
     expect(stderr).toBe('');

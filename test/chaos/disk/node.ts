@@ -1,15 +1,13 @@
 /** `highwater server` on a lossy disk that also injects the faults requested by the chaos run. */
 
 import { runLossyServer } from '../../support/lossy/lossy-server.ts';
-import { TroubleWatch } from './trouble.ts';
-import { TroubledFileSystem } from './troubled-file-system.ts';
-import { troubledKeyValueOpener } from './troubled-key-value.ts';
+import { DiskFaultWatcher, FaultyFileSystem, faultyKeyValueOpener } from './faulty-disk.ts';
 
 await runLossyServer((machine, config) => {
-  const watch = TroubleWatch.start(machine.absolutePath(config.dataDirectory));
+  const watcher = DiskFaultWatcher.start(machine.absolutePath(config.dataDirectory));
   return {
     ...machine,
-    fileSystem: new TroubledFileSystem(machine.fileSystem, watch),
-    keyValue: troubledKeyValueOpener(machine.keyValue, watch),
+    fileSystem: new FaultyFileSystem(machine.fileSystem, watcher),
+    keyValue: faultyKeyValueOpener(machine.keyValue, watcher),
   };
 });

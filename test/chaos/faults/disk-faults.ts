@@ -1,61 +1,68 @@
-/** Disks that are slow, full or failing for a while. What was flushed stays. */
-import { type DiskOperation, type DiskTrouble, setTrouble, takeHits } from '../disk/trouble.ts';
-import { type FaultScene, oneOf, pause } from './fault.ts';
+/** Faults that make a disk temporarily slow, full or failing. Flushed data stays intact. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { oneOf } from '../../fuzz/random.ts';
+import {
+  type DiskFaults,
+  type DiskOperation,
+  setDiskFaults,
+  takeHits,
+} from '../disk/faulty-disk.ts';
+import type { FaultContext } from './fault.ts';
 
 const operations: readonly DiskOperation[] = ['read', 'write', 'sync', 'commit'];
-/** A node that ends has this long for it: nobody starts one that ends later, and the cluster is never whole. */
-const endMs = 5_000;
-/** One that has met no failure so far may not have seen yet that the trouble is over. */
+/** Time allowed for a node to exit after EIO. A later exit is missed, and the node stays down. */
+const exitTimeoutMs = 5_000;
+/** A node with no hits so far can still get one before it sees that the fault was cleared. */
 const lateHitMs = 1_000;
 
-export async function slowDisk(scene: FaultScene): Promise<void> {
-  const slowMs = oneOf(scene.random, [20, 200, 2_000]);
-  await trouble(scene, { slowMs });
+export async function slowDisk(context: FaultContext): Promise<void> {
+  const slowMs = oneOf(context.random, [20, 200, 2_000]);
+  await injectDiskFaults(context, { slowMs });
 }
 
 /**
- * No space: refused in good order, and there is space again afterwards. A node that just starts may have
- * needed room for what its journal keeps; it ends, and is started when there is room.
+ * A running node must survive a full disk. A starting node may exit, because replaying the flush
+ * journal needs space; it is restarted afterwards.
  */
-export async function fullDisk(scene: FaultScene): Promise<void> {
-  const { cluster, tally } = scene;
-  const node = cluster.node(scene.node);
+export async function fullDisk(context: FaultContext): Promise<void> {
+  const { cluster, stats } = context;
+  const node = cluster.node(context.node);
   const wasReady = await node.ready(0).then(
     () => true,
     () => false,
   );
-  await trouble(scene, { isFull: true });
+  await injectDiskFaults(context, { isFull: true });
   if (node.isRunning) return;
-  if (wasReady) throw new Error(`node ${node.id} ended of a full disk`);
-  tally.endedByDisk++;
+  if (wasReady) throw new Error(`node ${node.id} exited because its disk was full`);
+  stats.diskExits++;
   node.start();
 }
 
-/** EIO. A node that cannot trust its disk any more ends; it is started on a disk that works again. */
-export async function failingDisk(scene: FaultScene): Promise<void> {
-  const { cluster, tally } = scene;
-  const node = cluster.node(scene.node);
-  const hits = await trouble(scene, { failing: [oneOf(scene.random, operations)] });
-  const hasEnded = await Promise.race([
+/** Injects EIO. If the node exits as a result, it is restarted once the disk works again. */
+export async function failingDisk(context: FaultContext): Promise<void> {
+  const { cluster, stats } = context;
+  const node = cluster.node(context.node);
+  const hits = await injectDiskFaults(context, { failing: [oneOf(context.random, operations)] });
+  const hasExited = await Promise.race([
     node.ended.then(() => true),
-    pause(hits > 0 ? endMs : lateHitMs).then(() => !node.isRunning),
+    sleep(hits > 0 ? exitTimeoutMs : lateHitMs).then(() => !node.isRunning),
   ]);
-  if (!hasEnded) return;
-  tally.endedByDisk++;
+  if (!hasExited) return;
+  stats.diskExits++;
   cluster.network.drop(node.id);
   node.start();
 }
 
-/** Resolves to the number of operations that met it. */
-async function trouble(
-  { cluster, node, lastsMs, tally }: FaultScene,
-  what: Partial<DiskTrouble>,
+/** Applies `faults` for the fault's duration and returns the number of operations affected. */
+async function injectDiskFaults(
+  { cluster, node, durationMs, stats }: FaultContext,
+  faults: Partial<DiskFaults>,
 ): Promise<number> {
   const { data } = cluster.node(node);
-  setTrouble(data, what);
-  await pause(lastsMs);
-  setTrouble(data, {});
+  setDiskFaults(data, faults);
+  await sleep(durationMs);
+  setDiskFaults(data, {});
   const hits = takeHits(data);
-  tally.diskOperationsHit += hits;
+  stats.diskOperationsHit += hits;
   return hits;
 }

@@ -1,50 +1,66 @@
-/** What a fault is, and what it may use. */
+/** The fault interface and the helpers that faults share. */
+
+import { until } from '../../../broker/testing/cluster-view.ts';
 import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
-import type { Client } from '../../../client/index.ts';
+import type { Client, PartitionInfo } from '../../../client/index.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
-export interface FaultScene {
+export interface FaultContext {
   readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly random: SeededRandom;
-  /** The node that it happens to. */
+  /** ID of the target node. */
   readonly node: number;
-  readonly lastsMs: number;
-  readonly tally: Tally;
+  readonly durationMs: number;
+  readonly stats: FaultStats;
 }
 
-/** What a run counts, so that a quiet one is not taken for a good one. */
-export interface Tally {
+/** Reported at the end of a run, to show that the faults had an effect. */
+export interface FaultStats {
   /** Processes that were ended by SIGKILL. */
   kills: number;
-  /** Processes that ended because their disk failed. */
-  endedByDisk: number;
-  /** Operations of disks that met a trouble. */
+  /** Processes that exited because of a disk fault. */
+  diskExits: number;
+  /** Disk operations that were delayed or failed. */
   diskOperationsHit: number;
-  /** Files whose bytes were changed, cut or removed. */
-  filesSpoiled: number;
+  /** Files corrupted, truncated or deleted. */
+  filesCorrupted: number;
 }
 
 export interface Fault {
-  /** How often it is drawn, beside the others. */
+  /** Relative probability of being chosen. */
   readonly weight: number;
-  /** It takes away a node's storage: it may only meet a cluster that is whole, and is waited for. */
-  readonly needsWhole?: boolean;
-  /** Over when it resolves, but for what must heal by itself. */
-  readonly run: (scene: FaultScene) => Promise<void>;
-}
-
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  /** The cluster must be healthy before this fault and must recover before the next one. */
+  readonly needsHealthyCluster?: boolean;
+  /** Injects the fault and lifts it. The cluster may still be recovering when this resolves. */
+  readonly run: (context: FaultContext) => Promise<void>;
 }
 
 export function othersThan(cluster: ProcessCluster, id: number): number[] {
   return cluster.nodes.map((node) => node.id).filter((other) => other !== id);
 }
 
-/** One of them, drawn. */
-export function oneOf<Item>(random: SeededRandom, items: readonly Item[]): Item {
-  const item = items[random.below(items.length)];
-  if (item === undefined) throw new Error('nothing to draw from');
-  return item;
+export const replicationFactor = 3;
+/** Generous, so that a busy machine does not fail the run. */
+const recoveryTimeoutMs = 180_000;
+
+/** Waits until every partition has a leader, a full ISR and no reassignment in progress. */
+export async function waitUntilHealthy(client: Client): Promise<void> {
+  await until(
+    async () => {
+      const topics = await client.admin.listTopics({ timeoutMs: 2_000 });
+      const infos = await Promise.all(
+        topics.map(({ name }) => client.admin.describeTopic(name, { timeoutMs: 2_000 })),
+      );
+      return infos.flatMap(({ partitions }) => partitions);
+    },
+    (partitions) => partitions.every(isHealthy),
+    'every partition to have a leader and a full ISR',
+    recoveryTimeoutMs,
+  );
+}
+
+function isHealthy({ leader, isr, replicas }: PartitionInfo): boolean {
+  const isInPlace = replicas.length === replicationFactor && isr.length === replicationFactor;
+  return leader !== undefined && isInPlace && replicas.every((node) => isr.includes(node));
 }

@@ -1,42 +1,43 @@
-/** Links between nodes that are cut, one-way or slow. */
-import { type FaultScene, othersThan, pause } from './fault.ts';
+/** Faults on peer links: full, one-way and partial partitions, and low bandwidth. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type FaultContext, othersThan } from './fault.ts';
 
-export async function cut({ cluster, node, lastsMs }: FaultScene): Promise<void> {
+export async function isolate({ cluster, node, durationMs }: FaultContext): Promise<void> {
   cluster.network.isolate(node, othersThan(cluster, node));
-  await pause(lastsMs);
+  await sleep(durationMs);
   cluster.network.heal();
 }
 
-/** Nobody hears the node. */
-export function mute(scene: FaultScene): Promise<void> {
-  return oneWay(scene, (node, other) => [node, other]);
+/** Blocks all traffic from the node. */
+export function mute(context: FaultContext): Promise<void> {
+  return oneWay(context, (node, other) => [node, other]);
 }
 
-/** The node hears nobody. */
-export function deafen(scene: FaultScene): Promise<void> {
-  return oneWay(scene, (node, other) => [other, node]);
+/** Blocks all traffic to the node. */
+export function deafen(context: FaultContext): Promise<void> {
+  return oneWay(context, (node, other) => [other, node]);
 }
 
 async function oneWay(
-  { cluster, node, lastsMs }: FaultScene,
+  { cluster, node, durationMs }: FaultContext,
   direction: (node: number, other: number) => readonly [number, number],
 ): Promise<void> {
   for (const other of othersThan(cluster, node)) cluster.network.hold(...direction(node, other));
-  await pause(lastsMs);
+  await sleep(durationMs);
   cluster.network.heal();
 }
 
-/** Two nodes that do not see each other, and others that see both. */
-export async function bridge({ cluster, node, lastsMs }: FaultScene): Promise<void> {
+/** Partitions two nodes from each other while the rest can still reach both. */
+export async function bridge({ cluster, node, durationMs }: FaultContext): Promise<void> {
   const [first = 1, second = 2] = othersThan(cluster, node);
   cluster.network.hold(first, second);
   cluster.network.hold(second, first);
-  await pause(lastsMs);
+  await sleep(durationMs);
   cluster.network.heal();
 }
 
-export async function slowLinks({ cluster, node, lastsMs }: FaultScene): Promise<void> {
+export async function slowLinks({ cluster, node, durationMs }: FaultContext): Promise<void> {
   for (const other of othersThan(cluster, node)) cluster.network.slow(other, node, 20_000);
-  await pause(lastsMs);
+  await sleep(durationMs);
   cluster.network.heal();
 }

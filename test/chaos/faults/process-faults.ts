@@ -1,50 +1,50 @@
-/** Processes that die, hang and come back. */
-import { type FaultScene, pause } from './fault.ts';
-import { whole } from './whole.ts';
+/** Faults that kill, pause and restart processes. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type FaultContext, waitUntilHealthy } from './fault.ts';
 
-/** SIGKILL; on the disk of these nodes that drops what was not flushed. */
-export async function killHard({ cluster, tally }: FaultScene, node: number): Promise<void> {
+/** Sends SIGKILL. On the lossy disk this also discards unflushed data. */
+export async function killHard({ cluster, stats }: FaultContext, node: number): Promise<void> {
   await cluster.node(node).kill('SIGKILL');
   cluster.network.drop(node);
-  tally.kills++;
+  stats.kills++;
 }
 
-export async function kill(scene: FaultScene): Promise<void> {
-  await killHard(scene, scene.node);
-  await pause(scene.lastsMs);
-  scene.cluster.node(scene.node).start();
+export async function kill(context: FaultContext): Promise<void> {
+  await killHard(context, context.node);
+  await sleep(context.durationMs);
+  context.cluster.node(context.node).start();
 }
 
-export async function restart({ cluster, node }: FaultScene): Promise<void> {
+export async function restart({ cluster, node }: FaultContext): Promise<void> {
   await cluster.node(node).kill('SIGTERM');
   cluster.node(node).start();
 }
 
-/** Killed again before it has come up. */
-export async function restartLoop(scene: FaultScene): Promise<void> {
+/** Kills the node repeatedly, before it can finish starting. */
+export async function restartLoop(context: FaultContext): Promise<void> {
   for (let time = 0; time < 3; time++)
-    await kill({ ...scene, lastsMs: scene.random.below(400) + 100 });
+    await kill({ ...context, durationMs: context.random.below(400) + 100 });
 }
 
-export async function hang({ cluster, node, lastsMs }: FaultScene): Promise<void> {
+export async function hang({ cluster, node, durationMs }: FaultContext): Promise<void> {
   cluster.node(node).pause();
-  await pause(lastsMs);
+  await sleep(durationMs);
   cluster.node(node).resume();
 }
 
-export async function killAll(scene: FaultScene): Promise<void> {
-  const { cluster, lastsMs } = scene;
-  await Promise.all(cluster.nodes.map(({ id }) => killHard(scene, id)));
+export async function killAll(context: FaultContext): Promise<void> {
+  const { cluster, durationMs } = context;
+  await Promise.all(cluster.nodes.map(({ id }) => killHard(context, id)));
   for (const node of cluster.nodes) {
     node.start();
-    await pause(lastsMs / 10);
+    await sleep(durationMs / 10);
   }
 }
 
-export async function rollingRestart({ cluster, client }: FaultScene): Promise<void> {
+export async function rollingRestart({ cluster, client }: FaultContext): Promise<void> {
   for (const node of cluster.nodes) {
     await node.kill('SIGTERM');
     node.start();
-    await whole(client);
+    await waitUntilHealthy(client);
   }
 }

@@ -1,4 +1,4 @@
-/** A history in which nothing is wrong, made from a seed: the ground that mutations start from. */
+/** Generates anomaly-free histories, which the checker's tests then mutate. */
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { Operation, Send } from './operation.ts';
 
@@ -11,9 +11,9 @@ export interface CleanHistoryOptions {
 const producers = 3;
 const readers = 2;
 const replicas = [1, 2, 3];
-const pollMax = 40;
+const maxPollRecords = 40;
 
-/** Producers in turns, some sends refused or in doubt, readers that follow, and three final reads. */
+/** Interleaves sends and polls, and ends with a full read of each replica. */
 export function cleanHistory({ seed, sends, partitions = 2 }: CleanHistoryOptions): Operation[] {
   const random = new SeededRandom(seed);
   const operations: Operation[] = [];
@@ -23,37 +23,38 @@ export function cleanHistory({ seed, sends, partitions = 2 }: CleanHistoryOption
   let nowMs = 0;
   for (let count = 0; count < sends; count++) {
     const at = random.below(partitions);
-    const who = random.below(producers);
-    const send = oneSend({ random, log: logs[at] ?? [], count, nowMs });
-    operations.push({ ...send, process: names[who] ?? '', partition: `p${at}` });
-    if (send.outcome === 'info') names[who] = `producer-${who}-after-${count}`;
+    const producer = random.below(producers);
+    const send = randomSend({ random, log: logs[at] ?? [], count, nowMs });
+    operations.push({ ...send, process: names[producer] ?? '', partition: `p${at}` });
+    if (send.outcome === 'info') names[producer] = `producer-${producer}-after-${count}`;
     nowMs += 1 + random.below(3);
-    if (random.below(8) === 0) onePoll(`reader-${random.below(readers)}`, random.below(partitions));
+    if (random.below(8) === 0)
+      appendPoll(`reader-${random.below(readers)}`, random.below(partitions));
   }
   for (let at = 0; at < partitions; at++)
     for (const node of replicas) {
       const process = `final-${node}`;
       operations.push({ kind: 'assign', process, partition: `p${at}` });
-      operations.push(pollOf({ process, at, from: 0, count: Infinity, finalOf: node }));
+      operations.push(buildPoll({ process, at, from: 0, count: Infinity, finalReplica: node }));
     }
   return operations;
 
-  function onePoll(process: string, at: number): void {
+  function appendPoll(process: string, at: number): void {
     const key = `${process}/${at}`;
     const from = positions.get(key) ?? 0;
-    const poll = pollOf({ process, at, from, count: random.below(pollMax) });
+    const poll = buildPoll({ process, at, from, count: random.below(maxPollRecords) });
     positions.set(key, from + poll.records.length);
     operations.push(poll);
   }
 
-  function pollOf(asked: {
+  function buildPoll(request: {
     readonly process: string;
     readonly at: number;
     readonly from: number;
     readonly count: number;
-    readonly finalOf?: number;
+    readonly finalReplica?: number;
   }) {
-    const { process, at, from, count, finalOf } = asked;
+    const { process, at, from, count, finalReplica } = request;
     const values = (logs[at] ?? []).slice(from, from + count);
     return {
       kind: 'poll' as const,
@@ -62,13 +63,13 @@ export function cleanHistory({ seed, sends, partitions = 2 }: CleanHistoryOption
       invokedMs: nowMs,
       completedMs: nowMs + 1,
       records: values.map((value, index) => ({ offset: from + index, value })),
-      ...(finalOf === undefined ? {} : { finalOf }),
+      ...(finalReplica === undefined ? {} : { finalReplica }),
     };
   }
 }
 
-/** One in twenty is refused; one in twenty ends in doubt, and half of those were written. */
-function oneSend(input: {
+/** 5% of sends fail and 5% are indeterminate. Half of the indeterminate ones are written. */
+function randomSend(input: {
   readonly random: SeededRandom;
   readonly log: string[];
   readonly count: number;
@@ -77,10 +78,10 @@ function oneSend(input: {
   const { random, log, count, nowMs } = input;
   const value = `v${count}`;
   const times = { invokedMs: nowMs, completedMs: nowMs + 1 };
-  const fate = random.below(40);
-  if (fate < 2) return { kind: 'send', value, ...times, outcome: 'fail' };
-  if (fate === 2 || fate === 3) {
-    if (fate === 2) log.push(value);
+  const roll = random.below(40);
+  if (roll < 2) return { kind: 'send', value, ...times, outcome: 'fail' };
+  if (roll === 2 || roll === 3) {
+    if (roll === 2) log.push(value);
     return { kind: 'send', value, ...times, outcome: 'info' };
   }
   log.push(value);

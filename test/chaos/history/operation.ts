@@ -1,10 +1,10 @@
 /**
- * What clients did and were told, as it is judged afterwards. Values are unique within a partition. An
- * operation that ended in doubt is `info`: it may have happened or not, and its process goes on under a new
- * name, so that the order within a process stays sure.
+ * The operations that clients record during a run. Values are unique within a partition. After an
+ * indeterminate send, the producer continues under a new process name, so that the order within
+ * each process stays well defined.
  */
 
-/** `fail` only where nothing was written for certain. */
+/** `fail` means definitely not written. `info` means indeterminate, as in Jepsen. */
 export type Outcome = 'ok' | 'fail' | 'info';
 
 export interface Send {
@@ -15,13 +15,13 @@ export interface Send {
   readonly invokedMs: number;
   readonly completedMs: number;
   readonly outcome: Outcome;
-  /** Told with the acknowledgement. */
+  /** Set when the send was acknowledged. */
   readonly offset?: number;
   readonly leaderEpoch?: number;
   readonly leader?: number;
 }
 
-/** One answer with consecutive records of one partition. */
+/** Consecutive records received from one partition. */
 export interface Poll {
   readonly kind: 'poll';
   readonly process: string;
@@ -29,11 +29,11 @@ export interface Poll {
   readonly invokedMs: number;
   readonly completedMs: number;
   readonly records: ReadonlyArray<{ readonly offset: number; readonly value: string }>;
-  /** The replica that was read to its end after everything had healed; absent in between. */
-  readonly finalOf?: number;
+  /** Set on the final full read after healing: the node whose replica was read. */
+  readonly finalReplica?: number;
 }
 
-/** From here on the process reads the partition from another place. */
+/** The reader was repositioned, so its next poll need not follow its previous one. */
 export interface Assign {
   readonly kind: 'assign';
   readonly process: string;

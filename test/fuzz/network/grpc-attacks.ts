@@ -1,12 +1,12 @@
-/** Attacks on the port for clients: messages that are none, and HTTP/2 that is none. */
+/** Attacks on the client port: malformed gRPC messages and HTTP/2 frames. */
 import { gzipSync } from 'node:zlib';
 import { endOf, frame, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { frameTypes, h2Frame, headerBlock } from '../../proto/rpc/grpc/raw-frames.ts';
 import { publicMethods } from '../../support/public-methods.ts';
 import { mutate } from '../mutate.ts';
-import type { FuzzRandom } from '../random.ts';
+import { type FuzzRandom, oneOf, randomBytes, several } from '../random.ts';
 import { requestTypeOf, sampleMessage, typesOf } from '../targets/sample-messages.ts';
-import { type Battlefield, oneOf, randomBytes, several, throwAt } from './attack.ts';
+import { sendRaw, type TargetNode } from './attack.ts';
 
 const paths = publicMethods.map(({ path }) => path);
 const types = ['admin', 'fetch', 'group', 'metadata', 'produce'].flatMap((file) =>
@@ -15,8 +15,8 @@ const types = ['admin', 'fetch', 'group', 'metadata', 'produce'].flatMap((file) 
 const waitMs = 300;
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-/** Messages of a path's own type, and damaged ones of every type, with lengths and flags that may lie. */
-export async function messages({ grpcPort }: Battlefield, random: FuzzRandom): Promise<void> {
+/** Sends valid and mutated messages, sometimes with a wrong length or compression flag. */
+export async function messages({ grpcPort }: TargetNode, random: FuzzRandom): Promise<void> {
   const client = new RawClient(grpcPort);
   const calls = several(1 + random.below(20), () => {
     const path = oneOf(random, paths);
@@ -25,9 +25,9 @@ export async function messages({ grpcPort }: Battlefield, random: FuzzRandom): P
     const ended = endOf(stream);
     for (const body of several(1 + random.below(4), () => bodyFor(path, isZipped, random)))
       stream.write(body);
-    const way = random.below(8);
-    if (way === 0) stream.close(8);
-    else if (way > 1) stream.end();
+    const ending = random.below(8);
+    if (ending === 0) stream.close(8);
+    else if (ending > 1) stream.end();
     return ended;
   });
   await Promise.race([Promise.all(calls), new Promise((resolve) => setTimeout(resolve, waitMs))]);
@@ -42,16 +42,16 @@ function bodyFor(path: string, isZipped: boolean, random: FuzzRandom): Buffer {
   return frame(payload, isZipped ? 1 : random.below(16) === 0 ? random.below(256) : 0, length);
 }
 
-/** What changes the cluster gets garbage only: a well-formed order to give everything up is obeyed. */
+/** Mutating admin methods get only garbage: a valid destructive request would be executed. */
 function messageFor(path: string, random: FuzzRandom): Buffer {
-  const isOrder = path.includes('AdminService') && !path.includes('/Describe');
-  if (isOrder) return Buffer.concat([Buffer.of(0x07), randomBytes(random, 100)]);
+  const isMutation = path.includes('AdminService') && !path.includes('/Describe');
+  if (isMutation) return Buffer.concat([Buffer.of(0x07), randomBytes(random, 100)]);
   if (random.below(2) === 0) return sampleMessage(requestTypeOf(path), random);
   return mutate(sampleMessage(oneOf(random, types), random), random);
 }
 
-/** Frames of every type, flag and stream, in no order. */
-export async function frames({ grpcPort }: Battlefield, random: FuzzRandom): Promise<void> {
+/** Sends HTTP/2 frames with random types, flags and stream IDs. */
+export async function frames({ grpcPort }: TargetNode, random: FuzzRandom): Promise<void> {
   const settings = h2Frame({ type: frameTypes.settings }, Buffer.alloc(0));
   const begin = several(random.below(4), () =>
     h2Frame(
@@ -66,11 +66,11 @@ export async function frames({ grpcPort }: Battlefield, random: FuzzRandom): Pro
       random.below(30) === 0 ? random.below(2 ** 24) : undefined,
     ),
   );
-  await throwAt(grpcPort, [preface, settings, ...begin, ...more]);
+  await sendRaw(grpcPort, [preface, settings, ...begin, ...more]);
 }
 
-/** Calls that are opened and reset as fast as can be. */
-export async function resets({ grpcPort }: Battlefield, random: FuzzRandom): Promise<void> {
+/** Opens and resets streams as fast as possible (HTTP/2 rapid reset). */
+export async function resets({ grpcPort }: TargetNode, random: FuzzRandom): Promise<void> {
   const client = new RawClient(grpcPort);
   for (let left = random.below(500); left > 0 && !client.session.destroyed; left--) {
     client.open(oneOf(random, paths)).close(8);
@@ -79,11 +79,11 @@ export async function resets({ grpcPort }: Battlefield, random: FuzzRandom): Pro
   await client.close();
 }
 
-/** Bytes without any form. */
-export async function noise(field: Battlefield, random: FuzzRandom): Promise<void> {
-  const port = oneOf(random, [field.grpcPort, field.peerPort, field.httpPort]);
+/** Sends random bytes to any of the three ports. */
+export async function noise(target: TargetNode, random: FuzzRandom): Promise<void> {
+  const port = oneOf(random, [target.grpcPort, target.peerPort, target.httpPort]);
   const start = oneOf(random, [preface, Buffer.from([0x16, 3, 1, 2, 0]), Buffer.alloc(0)]);
-  await throwAt(port, [
+  await sendRaw(port, [
     mutate(start, random),
     ...several(random.below(5), () => randomBytes(random, 3_000)),
   ]);

@@ -1,14 +1,14 @@
-/** Attacks on the port for health, metrics and the dashboard. */
+/** Attacks on the HTTP port, which serves health checks, metrics and the web console. */
 import { mutate } from '../mutate.ts';
-import type { FuzzRandom } from '../random.ts';
-import { type Battlefield, oneOf, several, throwAt } from './attack.ts';
+import { type FuzzRandom, oneOf, several } from '../random.ts';
+import { sendRaw, type TargetNode } from './attack.ts';
 
 const paths = ['/', '/readyz', '/metrics', '/api/overview', '/%2e%2e/%2e%2e/etc/passwd', '//', '*'];
 const methods = ['GET', 'POST', 'PUT', 'OPTIONS', 'CONNECT', 'BREW'];
 
-/** Requests that are cut, damaged, endless, or many in one. */
-export async function requests({ httpPort }: Battlefield, random: FuzzRandom): Promise<void> {
-  await throwAt(
+/** Sends truncated, mutated, oversized and pipelined requests. */
+export async function requests({ httpPort }: TargetNode, random: FuzzRandom): Promise<void> {
+  await sendRaw(
     httpPort,
     several(1 + random.below(10), () => {
       const text = Buffer.from(request(random));
@@ -30,5 +30,5 @@ function request(random: FuzzRandom): string {
       'Authorization: Bearer \u0000',
     ]),
   );
-  return `${oneOf(random, methods)} ${path} HTTP/1.1\r\n${headers.map((one) => `${one}\r\n`).join('')}\r\n`;
+  return `${oneOf(random, methods)} ${path} HTTP/1.1\r\n${headers.map((header) => `${header}\r\n`).join('')}\r\n`;
 }

@@ -1,4 +1,4 @@
-/** Attacks on the port for nodes: hellos of strangers, and frames that no node sends. */
+/** Attacks on the peer port: invalid handshakes, frames and controller requests. */
 import { controlMethods } from '../../../proto/link/control-methods.ts';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/frame.ts';
 import { encodeHello } from '../../../proto/link/hello.ts';
@@ -6,25 +6,25 @@ import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelo
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { linkStreamKinds } from '../../../proto/runtime/link.ts';
 import { mutate } from '../mutate.ts';
-import type { FuzzRandom } from '../random.ts';
+import { type FuzzRandom, oneOf, randomBytes, several } from '../random.ts';
 import { sampleMessage, schemaFiles, typesOf } from '../targets/sample-messages.ts';
-import { type Battlefield, oneOf, randomBytes, several, throwAt } from './attack.ts';
+import { sendRaw, type TargetNode } from './attack.ts';
 
 const types = schemaFiles.filter((file) => file.includes('peer')).flatMap(typesOf);
 const otherCluster = clusterId('ffffffff-0000-4000-8000-000000000001');
 
-/** Of another cluster, for another node, of no version, cut, damaged, twice. */
-export async function hellos(field: Battlefield, random: FuzzRandom): Promise<void> {
+/** Sends handshakes that are mutated, repeated or for another cluster. */
+export async function hellos(target: TargetNode, random: FuzzRandom): Promise<void> {
   const isOther = random.below(2) === 0;
-  const hello = helloOf({ ...field, ...(isOther ? { clusterId: otherCluster } : {}) }, random);
-  await throwAt(field.peerPort, [
+  const hello = buildHello({ ...target, ...(isOther ? { clusterId: otherCluster } : {}) }, random);
+  await sendRaw(target.peerPort, [
     random.below(4) === 0 ? hello : mutate(hello, random),
     ...several(random.below(3), () => hello),
   ]);
 }
 
-/** A stranger who knows the cluster's id: streams of every kind, damaged frames and messages on them. */
-export async function frames(field: Battlefield, random: FuzzRandom): Promise<void> {
+/** Completes a handshake, opens streams of random kinds and sends mutated frames on them. */
+export async function frames(target: TargetNode, random: FuzzRandom): Promise<void> {
   const streams = 1 + random.below(6);
   const opens = several(streams, () => oneOf(random, linkStreamKinds)).map((kind, index) =>
     encodeOpen(index + 1, kind),
@@ -34,7 +34,7 @@ export async function frames(field: Battlefield, random: FuzzRandom): Promise<vo
     const bytes = dataFrame(stream, random);
     return random.below(12) === 0 ? mutate(bytes, random) : bytes;
   });
-  await throwAt(field.peerPort, [helloOf(field, random), ...opens, ...more]);
+  await sendRaw(target.peerPort, [buildHello(target, random), ...opens, ...more]);
 }
 
 const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
@@ -50,22 +50,29 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   allocateProducerIds: 'AllocateProducerIdsRequest',
 };
 
-/** Calls to the controller that are well formed and mean nothing, in the stranger's name or in the node's. */
-export async function calls(field: Battlefield, random: FuzzRandom): Promise<void> {
-  const own = strangerId(random);
+/** Sends well-formed random controller requests, as an unknown node or impersonating the target. */
+export async function calls(target: TargetNode, random: FuzzRandom): Promise<void> {
+  const senderId = unknownNodeId(random);
   const names = Object.keys(requestTypes) as (keyof typeof requestTypes)[];
-  const asked = several(1 + random.below(20), () => oneOf(random, names)).map((name, callId) => {
+  const requests = several(1 + random.below(20), () => oneOf(random, names)).map((name, callId) => {
     const sample = sampleMessage(`highwater.peer.v1.${requestTypes[name]}`, random);
-    // Field 1 is the node id wherever there is one, and of two values the later counts.
-    const message = Buffer.concat([sample, Buffer.of(0x08, oneOf(random, [own, field.nodeId]))]);
+    // Overrides the node ID, which is always field 1. In protobuf, the last value wins.
+    const message = Buffer.concat([
+      sample,
+      Buffer.of(0x08, oneOf(random, [senderId, target.nodeId])),
+    ]);
     const { number: method } = controlMethods[name];
     const envelope = { kind: envelopeKind.call, method, callId, deadlineMs: 1_000 };
     return encodeFrameHead(frameType.data, 1, encodeEnvelope(envelope, message), 0);
   });
-  await throwAt(field.peerPort, [helloOf(field, random, own), encodeOpen(1, 'control'), ...asked]);
+  await sendRaw(target.peerPort, [
+    buildHello(target, random, senderId),
+    encodeOpen(1, 'control'),
+    ...requests,
+  ]);
 }
 
-function strangerId(random: FuzzRandom): number {
+function unknownNodeId(random: FuzzRandom): number {
   return 60 + random.below(10);
 }
 
@@ -84,10 +91,10 @@ function dataFrame(stream: number, random: FuzzRandom): Buffer {
   return Buffer.concat([head, payload]);
 }
 
-function helloOf(
-  field: Pick<Battlefield, 'clusterId' | 'nodeId'>,
+function buildHello(
+  target: Pick<TargetNode, 'clusterId' | 'nodeId'>,
   random: FuzzRandom,
-  own = strangerId(random),
+  senderId = unknownNodeId(random),
 ): Buffer {
   const uuid = (): string =>
     `00000000-0000-4000-8000-${random
@@ -96,14 +103,14 @@ function helloOf(
       .padStart(12, '0')}`;
   return encodeHello({
     identity: {
-      clusterId: field.clusterId,
+      clusterId: target.clusterId,
       storageId: storageId(uuid()),
       incarnationId: incarnationId(uuid()),
-      nodeId: nodeId(own),
+      nodeId: nodeId(senderId),
       featureMin: 1,
       featureMax: 1,
     },
-    recipient: nodeId(field.nodeId),
+    recipient: nodeId(target.nodeId),
     streamCreditBytes: oneOf(random, [0, 65_536, 2 ** 32 - 1]),
   });
 }

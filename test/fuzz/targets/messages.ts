@@ -1,9 +1,21 @@
+/** Fuzz targets for protobuf messages and the record formats built on them. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import {
+  decodeGroupRecord,
+  encodeGroupRecord,
+} from '../../../broker/coordinator/group/record-codec.ts';
+import { encodeRecords } from '../../../proto/metadata/records.ts';
+import {
+  decodeErrorDetails,
+  type ErrorInfo,
+  encodeErrorDetails,
+} from '../../../proto/rpc/error-details.ts';
+import { decodeRecords } from '../../support/decode-records.ts';
 import { seededRandom } from '../random.ts';
-import type { FuzzTarget } from '../target.ts';
-import { type Codec, checkDecoder } from './decoder-promises.ts';
+import type { FuzzTarget } from '../runner.ts';
+import { type Codec, checkDecoder } from './decoder-invariants.ts';
 import { sampleMessage, schemaFiles, typesOf } from './sample-messages.ts';
 
 interface GeneratedCodec {
@@ -11,12 +23,12 @@ interface GeneratedCodec {
   decode(bytes: Buffer): unknown;
 }
 
-/** In a fixed order, so that the number at the start of an input names one. */
+/** In a fixed order, because inputs select a codec by index. */
 const codecs: Codec<unknown>[] = [];
 const names: string[] = [];
 const samplesEach = 6;
 
-/** Every generated decoder. An input is two bytes that choose one, and the message. */
+/** Every generated protobuf decoder. Input: a two-byte codec index, then the message. */
 export const messagesTarget: FuzzTarget = {
   name: 'messages',
   async seeds() {
@@ -42,7 +54,7 @@ async function loadCodecs(): Promise<void> {
     const exports = await importGenerated(file.replace(/\.proto$/, '.ts'));
     for (const name of typesOf(file)) {
       const codec = exports[name.slice(name.lastIndexOf('.') + 1)];
-      if (!isCodec(codec)) throw new Error(`${file} has no codec of ${name}`);
+      if (!isCodec(codec)) throw new Error(`${file} has no codec for ${name}`);
       names.push(name);
       codecs.push({
         decode: (bytes) => codec.decode(bytes),
@@ -63,3 +75,78 @@ async function importGenerated(module: string): Promise<Readonly<Record<string, 
 function isCodec(value: unknown): value is GeneratedCodec {
   return typeof value === 'object' && value !== null && 'decode' in value && 'encode' in value;
 }
+
+/** The records of one metadata change. */
+export const metadataRecordsTarget: FuzzTarget = {
+  name: 'metadata-records',
+  async seeds() {
+    const random = seededRandom(1);
+    return Array.from({ length: 40 }, () => {
+      const count = 1 + random.below(3);
+      return Buffer.concat(Array.from({ length: count }, () => delimited(random)));
+    });
+  },
+  check: (input) => checkDecoder({ decode: decodeRecords, encode: encodeRecords }, input),
+};
+
+function delimited(random: ReturnType<typeof seededRandom>): Buffer {
+  const bytes = sampleMessage('highwater.metadata.v1.MetadataRecord', random);
+  const { length } = bytes;
+  return Buffer.concat([Buffer.of((length & 127) | 128, length >> 7), bytes]);
+}
+
+const topic = '0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3';
+const groupKeys = [
+  ['g', 'billing'],
+  ['m', 'billing', 'member-1'],
+  ['o', 'billing', topic, '4'],
+];
+
+/** Group coordinator records. Input: a key length byte, the key and the value (empty for null). */
+export const groupRecordsTarget: FuzzTarget = {
+  name: 'group-records',
+  async seeds() {
+    const random = seededRandom(1);
+    return Array.from({ length: 60 }, (_, index) => {
+      const key = Buffer.from(JSON.stringify(groupKeys[index % groupKeys.length]));
+      return joinKeyValue(key, sampleMessage('highwater.group.v1.GroupRecord', random));
+    });
+  },
+  check(input) {
+    checkDecoder(
+      {
+        decode(bytes) {
+          const end = 1 + (bytes[0] ?? 0);
+          const value = bytes.subarray(end);
+          return decodeGroupRecord(bytes.subarray(1, end), value.length === 0 ? null : value);
+        },
+        encode(record) {
+          const { key, value } = encodeGroupRecord(record);
+          return joinKeyValue(key, value ?? Buffer.alloc(0));
+        },
+      },
+      input,
+    );
+  },
+};
+
+function joinKeyValue(key: Buffer, value: Buffer): Buffer {
+  return Buffer.concat([Buffer.of(key.length), key, value]);
+}
+
+const encodeErrorInfo = (info: ErrorInfo): Buffer => encodeErrorDetails(9, 'a text', info);
+
+/** The gRPC error details trailer. */
+export const errorDetailsTarget: FuzzTarget = {
+  name: 'error-details',
+  async seeds() {
+    const info = { reason: 'NOT_LEADER', domain: 'highwater' };
+    const many = Array.from({ length: 70 }, (_, index) => [`fact${index}`, 'v'] as const);
+    return [
+      encodeErrorInfo({ ...info, metadata: new Map([['leader', '3']]) }),
+      encodeErrorInfo({ ...info, metadata: new Map() }),
+      encodeErrorInfo({ ...info, metadata: new Map(many) }),
+    ];
+  },
+  check: (input) => checkDecoder({ decode: decodeErrorDetails, encode: encodeErrorInfo }, input),
+};

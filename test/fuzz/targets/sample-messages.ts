@@ -1,4 +1,4 @@
-/** Random valid protobuf messages of any type of the schema, as protobufjs itself writes them. */
+/** Generates random valid messages of any schema type, encoded by protobufjs. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import type { FuzzRandom } from '../random.ts';
 
 const schema = fileURLToPath(new URL('../../../proto/schema', import.meta.url));
 
-/** Files of the schema, by their paths below it. */
+/** Paths of the .proto files, relative to the schema directory. */
 export const schemaFiles: readonly string[] = readdirSync(schema, {
   recursive: true,
   encoding: 'utf8',
@@ -24,33 +24,33 @@ const numbers = [0, 1, 2, 127, 128, 300, 65_535, 2 ** 31 - 1, 2 ** 32 - 1];
 const longs = [...numbers, 2 ** 40, 2 ** 53 - 2, 2 ** 53 - 1];
 const texts = ['', 'a', 'orders', '\u00fc\u20ac', 'x'.repeat(40), '.'];
 const uuid = '0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3';
-/** Deeper messages are left out. */
-const depthMax = 5;
+/** Messages nested deeper than this are omitted. */
+const maxDepth = 5;
 
-/** The whole value of a field where it is not to be drawn; null leaves it out. */
-export type Chosen = (field: protobuf.Field) => unknown;
+/** Returns a field's value, null to omit the field, or undefined to use a random value. */
+export type FieldOverride = (field: protobuf.Field) => unknown;
 
-interface Drawing {
+interface Sampler {
   readonly random: FuzzRandom;
-  readonly chosen: Chosen | undefined;
+  readonly override: FieldOverride | undefined;
 }
 
-/** The bytes of a random message of the type, given by its full name. */
-export function sampleMessage(name: string, random: FuzzRandom, chosen?: Chosen): Buffer {
+/** Encodes a random message of the type with the fully qualified `name`. */
+export function sampleMessage(name: string, random: FuzzRandom, override?: FieldOverride): Buffer {
   const type = root.lookupType(name);
-  const object = sampleObject(type, { random, chosen }, 0);
+  const object = sampleObject(type, { random, override }, 0);
   return Buffer.from(type.encode(type.fromObject(object)).finish());
 }
 
-/** The full name of what the method at a path takes. */
+/** Returns the fully qualified request type of the gRPC method at `path`. */
 export function requestTypeOf(path: string): string {
   const [, service = '', method = ''] = path.split('/');
   const type = root.lookupService(service).methods[method]?.resolvedRequestType;
-  if (!type) throw new Error(`${path} is no method of the schema`);
+  if (!type) throw new Error(`unknown gRPC method ${path}`);
   return type.fullName;
 }
 
-/** Types of a file, by full name. */
+/** Returns the fully qualified names of the message types in `file`. */
 export function typesOf(file: string): readonly string[] {
   return typesIn(root)
     .filter((type) => type.filename?.endsWith(file))
@@ -66,17 +66,17 @@ function typesIn(space: protobuf.NamespaceBase): protobuf.Type[] {
 
 function sampleObject(
   type: protobuf.Type,
-  drawing: Drawing,
+  sampler: Sampler,
   depth: number,
 ): Record<string, unknown> {
-  const { random, chosen } = drawing;
+  const { random, override } = sampler;
   const object: Record<string, unknown> = {};
   for (const field of type.fieldsArray) {
-    const given = chosen?.(field);
+    const given = override?.(field);
     if (given === null || (given === undefined && random.below(4) === 0)) continue;
-    const isLeftOut = field.resolvedType instanceof protobuf.Type && depth >= depthMax;
-    if (isLeftOut || isOtherOfUnion(field, object)) continue;
-    const value = () => sampleValue(field, drawing, depth);
+    const isTooDeep = field.resolvedType instanceof protobuf.Type && depth >= maxDepth;
+    if (isTooDeep || isOneofAlreadySet(field, object)) continue;
+    const value = () => sampleValue(field, sampler, depth);
     if (given !== undefined) object[field.name] = given;
     else if (field instanceof protobuf.MapField) object[field.name] = { a: value(), '': value() };
     else if (field.repeated) object[field.name] = Array.from({ length: random.below(4) }, value);
@@ -85,14 +85,14 @@ function sampleObject(
   return object;
 }
 
-function isOtherOfUnion(field: protobuf.Field, object: Record<string, unknown>): boolean {
+function isOneofAlreadySet(field: protobuf.Field, object: Record<string, unknown>): boolean {
   return field.partOf?.fieldsArray.some((other) => object[other.name] !== undefined) ?? false;
 }
 
-function sampleValue(field: protobuf.Field, drawing: Drawing, depth: number): unknown {
-  const { random } = drawing;
+function sampleValue(field: protobuf.Field, sampler: Sampler, depth: number): unknown {
+  const { random } = sampler;
   const { resolvedType, type } = field;
-  if (resolvedType instanceof protobuf.Type) return sampleObject(resolvedType, drawing, depth + 1);
+  if (resolvedType instanceof protobuf.Type) return sampleObject(resolvedType, sampler, depth + 1);
   if (resolvedType instanceof protobuf.Enum)
     return pick(Object.values(resolvedType.values), random);
   if (type === 'string') return random.below(2) === 0 ? uuid : pick(texts, random);

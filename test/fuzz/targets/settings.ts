@@ -5,9 +5,9 @@ import {
   readTopicSettings,
   validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
-import type { FuzzTarget } from '../target.ts';
+import type { FuzzTarget } from '../runner.ts';
 
-/** Settings as text, of nodes and of topics: lines of name, a tab and value. */
+/** Node and topic settings. Input: one tab-separated name and value per line. */
 export const settingsTarget: FuzzTarget = {
   name: 'settings',
   async seeds() {
@@ -19,35 +19,38 @@ export const settingsTarget: FuzzTarget = {
     ].map((text) => Buffer.from(text));
   },
   check(input) {
-    const given = linesOf(input);
+    const given = parseLines(input);
     const read = parseNodeConfig(given);
-    assert.ok('config' in read || read.errors.length > 0, 'a refusal says what is wrong');
+    assert.ok(
+      'config' in read || read.errors.length > 0,
+      'the config was rejected without an error',
+    );
     const topic = readTopicSettings(given);
     const numbers = Object.values(topic).filter((value) => typeof value === 'number');
     assert.ok(
       numbers.every((value) => Number.isSafeInteger(value) || (value > 0 && value < 1)),
-      'a number that was taken is exact, or a ratio',
+      'an accepted number is neither a safe integer nor a ratio',
     );
     assert.ok(
       effectiveSemiSyncReplicas(topic, 3) <= 3,
-      'no more replicas are asked for than there are',
+      'the semi-sync replica count exceeds the replication factor',
     );
     for (const [name, value] of given) {
-      const refusal = validateTopicSetting(name, value);
+      const error = validateTopicSetting(name, value);
       assert.ok(
-        refusal === undefined || refusal.expected.length > 0,
-        'a refusal says what is taken',
+        error === undefined || error.expected.length > 0,
+        'the error does not state the expected values',
       );
     }
   },
 };
 
-function linesOf(input: Buffer): ReadonlyMap<string, string> {
+function parseLines(input: Buffer): ReadonlyMap<string, string> {
   const lines = input.toString().split('\n');
   return new Map(
     lines.map((line) => {
-      const cut = line.indexOf('\t');
-      return [line.slice(0, Math.max(0, cut)), line.slice(cut + 1)] as const;
+      const tab = line.indexOf('\t');
+      return [line.slice(0, Math.max(0, tab)), line.slice(tab + 1)] as const;
     }),
   );
 }

@@ -1,4 +1,4 @@
-/** What a log keeps beside its segments. */
+/** Fuzz targets for the storage formats other than segments. */
 
 import {
   type CheckedContent,
@@ -22,8 +22,8 @@ import {
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
-import type { FuzzTarget } from '../target.ts';
-import { checkDecoder } from './decoder-promises.ts';
+import type { FuzzTarget } from '../runner.ts';
+import { checkDecoder } from './decoder-invariants.ts';
 
 /** The checkpoint of a log. */
 export const logRecordTarget: FuzzTarget = {
@@ -37,7 +37,7 @@ export const logRecordTarget: FuzzTarget = {
     const damage = { at: offset(7), logEndBefore: offset(900) };
     return [fresh, { ...fresh, epochs }, { ...fresh, epochs, damage }].map(encodeLogMetadata);
   },
-  repair: sealAtEnd,
+  repair: repairTrailingCrc,
   check: (input) => checkDecoder({ decode: decodeLogMetadata, encode: encodeLogMetadata }, input),
 };
 
@@ -59,7 +59,7 @@ export const producerSnapshotTarget: FuzzTarget = {
       },
     ].map(encodeProducers);
   },
-  repair: sealAtEnd,
+  repair: repairTrailingCrc,
   check: (input) => checkDecoder({ decode: decodeProducers, encode: encodeProducers }, input),
 };
 
@@ -77,7 +77,7 @@ export const journalBlockTarget: FuzzTarget = {
       const place = { key, segmentBase: offset(index), position: index * 50 };
       return { ...place, buffers: [bytes], bytes: bytes.length };
     });
-    return [entries, entries.slice(0, 1), []].map(blockOf);
+    return [entries, entries.slice(0, 1), []].map(encodeUnpadded);
   },
   repair(input) {
     if (input.length < 24) return input;
@@ -93,23 +93,23 @@ export const journalBlockTarget: FuzzTarget = {
           const head = readBlockHeader(bytes);
           return head?.bytes === bytes.length ? decodeBlock(bytes) : undefined;
         },
-        encode: blockOf,
+        encode: encodeUnpadded,
       },
       input,
     );
   },
 };
 
-function blockOf(entries: readonly JournalEntry[]): Buffer {
+function encodeUnpadded(entries: readonly JournalEntry[]): Buffer {
   const bytes = Buffer.concat(encodeBlock(entries, 1, Buffer.alloc(65_536)));
   return bytes.subarray(0, readBlockHeader(bytes)?.bytes);
 }
 
-/** Small files that are replaced as a whole. */
+/** Small checksummed JSON files that are replaced atomically. */
 export const checkedFileTarget: FuzzTarget = {
   name: 'checked-file',
   async seeds() {
-    return [{ version: 1, clusterId: 'c', list: [1, { a: null }] }, {}].map(fileOf);
+    return [{ version: 1, clusterId: 'c', list: [1, { a: null }] }, {}].map(encodeFile);
   },
   repair(input) {
     const text = input.toString();
@@ -118,16 +118,19 @@ export const checkedFileTarget: FuzzTarget = {
     return Buffer.from(`${body}\ncrc32c ${sum}\n`);
   },
   check(input) {
-    checkDecoder({ decode: (bytes) => parseCheckedFile(bytes.toString()), encode: fileOf }, input);
+    checkDecoder(
+      { decode: (bytes) => parseCheckedFile(bytes.toString()), encode: encodeFile },
+      input,
+    );
   },
 };
 
-function fileOf(content: CheckedContent): Buffer {
+function encodeFile(content: CheckedContent): Buffer {
   return Buffer.from(formatCheckedFile(content));
 }
 
-/** Puts the checksum at the end right again. */
-function sealAtEnd(input: Buffer): Buffer {
+/** Recomputes a trailing CRC. */
+function repairTrailingCrc(input: Buffer): Buffer {
   if (input.length < 4) return input;
   const end = input.length - 4;
   const repaired = Buffer.from(input);

@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, constants, setPriority } from 'node:os';
 import { join } from 'node:path';
-import { plainCode } from '../../support/plain-code.ts';
+import { bundleProgram } from '../../support/bundle-program.ts';
 import { nothingLeftOut } from '../cluster/reduction.ts';
 import {
   replayCommand,
@@ -71,7 +71,7 @@ async function* runInProcesses(
       idle.pop()?.send(next);
     }
   };
-  const module = await plainCode(workerModule);
+  const module = await bundleProgram(workerModule);
   const workers = Array.from({ length: count }, () => startWorker(module));
   for (const worker of workers) {
     worker.on('message', (result: SeedResult) => {

@@ -8,7 +8,7 @@ import {
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
-import { callsOf } from '../../../support/calls-of.ts';
+import { countCalls } from '../../../support/count-calls.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
 
 const partitions = Array.from({ length: 2_000 }, (_, at) =>
@@ -34,7 +34,7 @@ describe('group lag', () => {
     expect(snapshotPositions(many, image)).toEqual(snapshotPositions(entry, image));
     expect(snapshotPositions(many, image)).toHaveLength(2_000);
     const adds = (group: GroupState): number =>
-      callsOf(Set.prototype, 'add', () => snapshotPositions(group, image));
+      countCalls(Set.prototype, 'add', () => snapshotPositions(group, image));
     expect(adds(many)).toBeLessThan(2 * adds(entry));
   });
 

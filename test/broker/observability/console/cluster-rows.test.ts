@@ -11,7 +11,7 @@ import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { after, clusterOf, state, uuid } from '../../../proto/metadata/metadata-builders.ts';
-import { callsOf } from '../../../support/calls-of.ts';
+import { countCalls } from '../../../support/count-calls.ts';
 
 const partitions = Array.from({ length: 10 }, (_, at) => partitionNumber(at));
 const topics = Array.from({ length: 2_000 }, (_, at) => topicId(uuid(100 + at)));
@@ -37,7 +37,7 @@ function sampleOf(image: MetadataImage): ClusterSample {
 
 /** Counts Map iteration steps during `work`. */
 function countMapSteps(work: () => void): number {
-  return callsOf(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
+  return countCalls(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
 }
 
 describe('ClusterRows', () => {

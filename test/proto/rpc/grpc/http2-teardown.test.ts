@@ -3,13 +3,13 @@ import { constants } from 'node:http2';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { plainCode } from '../../../support/plain-code.ts';
+import { bundleProgram } from '../../../support/bundle-program.ts';
 
 /** Limits the child's memory, because the Node bug under test allocates without bound. */
 const bounded = 'ulimit -c 0; ulimit -d 900000; exec "$@"';
 
 async function runChild(file: string, ...args: readonly string[]): Promise<string> {
-  const child = await plainCode(fileURLToPath(new URL(file, import.meta.url)));
+  const child = await bundleProgram(fileURLToPath(new URL(file, import.meta.url)));
   const command = ['-c', bounded, 'sh', process.execPath, child, ...args];
   const options = { timeout: 30_000, killSignal: 'SIGKILL' } as const;
   const { stdout } = await promisify(execFile)('sh', command, options);

@@ -9,7 +9,7 @@ import {
   parsePartitionKey,
   partitionKey,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
-import { callsOf } from '../../../../support/calls-of.ts';
+import { countCalls } from '../../../../support/count-calls.ts';
 import { topicIdFor } from '../group-builders.ts';
 
 function topic(name: string, partitions: number): AssignableTopic {
@@ -34,7 +34,7 @@ describe('uniform assignor', () => {
       const holder = { member: 'holder', instance: '', topics, target: new Set(all) };
       const candidates = [...idle, holder, { ...holder, member: 'new', target: new Set<never>() }];
       expect(assign('uniform', candidates).get('new')?.size).toBe(partitions / 2);
-      return callsOf(Set.prototype, 'has', () => assign('uniform', candidates));
+      return countCalls(Set.prototype, 'has', () => assign('uniform', candidates));
     };
     expect(lookups(2_000)).toBeLessThan(3 * 2_000);
   });

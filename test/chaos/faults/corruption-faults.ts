@@ -1,0 +1,202 @@
+/**
+ * Faults that corrupt, truncate or delete a node's files. The node must detect the damage, log it
+ * and replicate the missing data. Only one node of a healthy cluster is damaged at a time, because
+ * acknowledgements do not guarantee surviving more.
+ */
+
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../../broker/testing/cluster-view.ts';
+import { oneOf } from '../../fuzz/random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { addVoter, removeVoter } from './admin-faults.ts';
+import { type FaultContext, othersThan } from './fault.ts';
+import { killHard } from './process-faults.ts';
+
+/** The newest segments are spared when detection is required: only sealed segments are scrubbed. */
+const sparedSegments = 2;
+const detectionTimeoutMs = 180_000;
+
+/**
+ * Kills every node, damages the end of each log on one of them, and restarts that node before the
+ * last intact one. The node may be unable to detect the damage; no acknowledged record may be lost.
+ */
+export async function tearLogTails(context: FaultContext): Promise<void> {
+  const { cluster, random, stats } = context;
+  const node = cluster.node(context.node);
+  const others = othersThan(cluster, node.id);
+  // The damaged node is killed last, so that it stays eligible for election.
+  for (const id of [...others, node.id]) {
+    await killHard(context, id);
+    await sleep(random.below(500));
+  }
+  for (const segments of listSegments(node.data)) {
+    const last = segments.at(-1);
+    if (last === undefined || statSync(last).size === 0) continue;
+    if (random.below(4) === 0) rmSync(last);
+    else truncateSync(last, Math.max(0, statSync(last).size - random.below(2_000)));
+    stats.filesCorrupted++;
+  }
+  node.start();
+  for (const id of others) {
+    cluster.node(id).start();
+    await sleep(context.durationMs);
+  }
+}
+
+/** Flips a bit in a sealed segment while the node is running. */
+export async function corruptLiveSegment(context: FaultContext): Promise<void> {
+  const node = context.cluster.node(context.node);
+  // The node may have just restarted while the cluster still looks healthy. Its recovery would
+  // silently restore the byte from the flush journal.
+  await node.ready(detectionTimeoutMs);
+  const path = pickSealedSegment(node.data, context.random);
+  if (path === undefined) return;
+  const newLines = tailLog(node.logPath);
+  flipRandomBit(path, context.random);
+  context.stats.filesCorrupted++;
+  await waitForRepair(path, () => showsRepair(newLines(), path));
+}
+
+/** Corrupts, truncates or deletes a sealed segment while the node is down. */
+export async function corruptOfflineSegment(context: FaultContext): Promise<void> {
+  const { random } = context;
+  const node = context.cluster.node(context.node);
+  await killHard(context, node.id);
+  const newLines = tailLog(node.logPath);
+  const path = pickSealedSegment(node.data, random);
+  const original = path === undefined ? undefined : readFileSync(path);
+  if (path !== undefined) {
+    const variant = random.below(3);
+    if (variant === 0) flipRandomBit(path, random);
+    else if (variant === 1) truncateSync(path, random.below(statSync(path).size));
+    else rmSync(path);
+    context.stats.filesCorrupted++;
+  }
+  await sleep(context.durationMs);
+  node.start();
+  if (path === undefined) return;
+  // Recovery may restore the segment from the flush journal without noticing the damage.
+  const isRestored = (): boolean => original !== undefined && beginsWith(path, original);
+  await waitForRepair(path, () => isRestored() || showsRepair(newLines(), path));
+}
+
+/** Corrupts the flush journal while the node is down, losing data that was durable only there. */
+export async function corruptJournal(context: FaultContext): Promise<void> {
+  const { random, stats } = context;
+  const node = context.cluster.node(context.node);
+  await killHard(context, node.id);
+  const journal = join(node.data, 'journal');
+  for (const name of listDirectory(journal)) {
+    const path = join(journal, name);
+    if (statSync(path).size === 0) continue;
+    for (let times = 0; times < 20; times++) flipRandomBit(path, random);
+    stats.filesCorrupted++;
+  }
+  node.start();
+}
+
+/** Replaces a node's disk: remove the voter, wipe its data, restart it and add it back. */
+export async function replaceDisk(context: FaultContext): Promise<void> {
+  const { client, random, stats } = context;
+  const node = context.cluster.node(context.node);
+  const isSudden = random.below(2) === 0;
+  if (isSudden) await killHard(context, node.id);
+  await removeVoter(client, node.id);
+  if (!isSudden) await node.kill('SIGTERM');
+  context.cluster.network.drop(node.id);
+  rmSync(node.data, { recursive: true, force: true });
+  stats.filesCorrupted++;
+  await sleep(context.durationMs);
+  node.start();
+  await addVoter(client, node.id);
+}
+
+/** Undetected corruption fails the run, just as data loss does. */
+async function waitForRepair(path: string, isRepaired: () => boolean): Promise<void> {
+  await until(
+    () => Promise.resolve(isRepaired()),
+    (isDone) => isDone,
+    `the corruption in ${path} to be detected and repaired`,
+    detectionTimeoutMs,
+  );
+}
+
+/**
+ * Whether the scrubber or recovery reported the damage and the replica has resumed following.
+ * Between the two events the cluster can look healthy for seconds, and corruption injected then
+ * could be truncated away without ever being reported.
+ */
+function showsRepair(lines: readonly string[], path: string): boolean {
+  const folder = path.split('/').at(-2) ?? '';
+  const dash = folder.lastIndexOf('-');
+  const log = new RegExp(`"${folder.slice(0, dash)}","partition":${folder.slice(dash + 1)}\\b`);
+  const partitionLines = lines.filter((line) => log.test(line));
+  const found = partitionLines.findIndex(reportsDamage);
+  return (
+    found >= 0 && partitionLines.slice(found).some((line) => line.includes('"event":"following"'))
+  );
+}
+
+function reportsDamage(line: string): boolean {
+  return line.includes('"event":"log-damaged"') || line.includes('"verdict":"damaged"');
+}
+
+/** Returns a function that reads the lines logged since this call. */
+function tailLog(logPath: string): () => string[] {
+  const { length } = readFileSync(logPath, 'utf8');
+  return () => readFileSync(logPath, 'utf8').slice(length).split('\n');
+}
+
+/** The segments of each log, oldest first. */
+function listSegments(data: string): string[][] {
+  const logs = join(data, 'logs');
+  return listDirectory(logs).map((log) =>
+    listDirectory(join(logs, log))
+      .filter((name) => /^\d{20}\.log$/.test(name))
+      .map((name) => join(logs, log, name)),
+  );
+}
+
+function beginsWith(path: string, original: Buffer): boolean {
+  return existsSync(path) && original.equals(readFileSync(path).subarray(0, original.length));
+}
+
+/** Skips empty segments: on the lossy disk, unflushed data has not reached the real file. */
+function pickSealedSegment(data: string, random: SeededRandom): string | undefined {
+  const sealed = listSegments(data)
+    .flatMap((segments) => segments.slice(0, -sparedSegments))
+    .filter((path) => statSync(path).size > 0);
+  return sealed.length === 0 ? undefined : oneOf(random, sealed);
+}
+
+function flipRandomBit(path: string, random: SeededRandom): void {
+  const file = openSync(path, 'r+');
+  const byte = Buffer.alloc(1);
+  const at = random.below(statSync(path).size);
+  readSync(file, byte, 0, 1, at);
+  writeSync(file, Buffer.of((byte[0] ?? 0) ^ (1 << random.below(8))), 0, 1, at);
+  fsyncSync(file);
+  closeSync(file);
+}
+
+function listDirectory(directory: string): string[] {
+  try {
+    return readdirSync(directory).sort();
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Generates requests that get past basic validation: existing names, small numbers, and settings at
+ * their limits.
+ */
+
+import type protobuf from 'protobufjs';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { SettingType } from '../../../proto/model/setting.ts';
+import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
+import { mutate } from '../mutate.ts';
+import { type FuzzRandom, oneOf, several } from '../random.ts';
+import { repairBatch } from '../targets/record-batch.ts';
+import { type FieldOverride, sampleMessage } from '../targets/sample-messages.ts';
+
+/** The topics that fuzzed requests may modify or delete. */
+export const topicNames = ['one', 'two', 'three'];
+export const groupNames = ['red', 'green'];
+/** Excludes `flush`: without flushes, a full power loss needs an operator to recover from. */
+const settable = topicSettings.filter(({ name }) => name !== 'flush');
+const members = ['anna', 'bert'];
+
+/** Chooses plausible field values. One field in twelve gets a random boundary value instead. */
+export function plausibleValues(image: MetadataImage, random: FuzzRandom): FieldOverride {
+  const topic = random.below(8) === 0 ? '__groups' : oneOf(random, topicNames);
+  const topicId = [...image.topics.values()].find(({ name }) => name === topic)?.topicId ?? null;
+  const node = () => 1 + random.below(4);
+  const maybe = (value: unknown) => (random.below(3) === 0 ? value : null);
+  const byName: Readonly<Record<string, () => unknown>> = {
+    topic: () => topic,
+    name: () => topic,
+    topic_id: () => topicId,
+    topics: () => several(random.below(3), () => oneOf(random, topicNames)),
+    topic_pattern: () => maybe(oneOf(random, ['t.*', '.*', '(', 'one|two'])),
+    group: () => oneOf(random, groupNames),
+    member: () => oneOf(random, ['', ...members]),
+    instance: () => maybe(oneOf(random, members)),
+    assignor: () => null,
+    session_timeout_ms: () => oneOf(random, [0, 1_000, 10_000]),
+    address: () => `host-${node()}:9093`,
+    node_id: node,
+    leader: node,
+    replicas: () => [...new Set(several(random.below(5), node))],
+    config: () => settings(random),
+    set: () => settings(random),
+    reset: () => maybe([oneOf(random, topicSettings).name]),
+    ...Object.fromEntries(
+      ['assignment', 'expected_replicas', 'expected_candidates', 'batches', 'batch_bytes'].map(
+        (name) => [name, () => null],
+      ),
+    ),
+  };
+  return (field) => {
+    // Thousands of partitions would be valid but slow.
+    if (field.name === 'partitions' && isNumber(field) && !field.repeated)
+      return oneOf(random, [0, 1, 2, 3, 5, 2 ** 31]);
+    // Most deletions get a random name, or there would soon be no topic to write to.
+    if (field.parent?.name === 'DeleteTopicRequest' && random.below(4) > 0) return undefined;
+    if (random.below(12) === 0) return undefined;
+    if (field.name === 'request_id' && !isNumber(field)) return requestId(random);
+    const isList = field.name !== 'replicas' || field.repeated;
+    const named = isList ? byName[field.name] : undefined;
+    if (named !== undefined) return named();
+    if (field.type === 'int64') return oneOf(random, [null, 0, 2 ** 53 - 1, -1, -2, -(2 ** 53)]);
+    if (!isNumber(field)) return undefined;
+    if (field.repeated) return several(random.below(3), () => random.below(3));
+    if (field.name.endsWith('_ms')) return oneOf(random, [0, 1, 500]);
+    return field.options?.['proto3_optional'] === true ? maybe(random.below(4)) : random.below(4);
+  };
+}
+
+function isNumber({ type }: protobuf.Field): boolean {
+  return /^u?int(32|64)$/.test(type);
+}
+
+/** Draws from a small pool, so that unrelated requests sometimes share an ID. */
+function requestId(random: FuzzRandom): string {
+  return `00000000-0000-4000-8000-${String(random.below(500)).padStart(12, '0')}`;
+}
+
+function settings(random: FuzzRandom): Record<string, string> {
+  const rows = several(random.below(4), () => oneOf(random, settable));
+  return Object.fromEntries(
+    rows.map(({ name, type }) => [name, oneOf(random, boundaryValues(type))]),
+  );
+}
+
+function boundaryValues(type: SettingType): readonly string[] {
+  if (type.kind === 'choice') return type.values;
+  if (type.kind !== 'integer') return ['0', '1', '32', 'true'];
+  return [type.min, type.min + 1, type.min + 2, type.max].map(String);
+}
+
+const timestamps = [0, 1, 1_700_000_000_000, 2 ** 42, 2 ** 53 - 1];
+
+/**
+ * Builds a produce request with one valid or nearly valid batch. Whatever the broker accepts must
+ * later survive compaction, recovery and reads.
+ */
+export function randomProduceRequest(random: FuzzRandom, override: FieldOverride): Buffer {
+  const valid = randomBatch(random);
+  const batches = random.below(3) === 0 ? repairBatch(mutate(valid, random)) : valid;
+  return sampleMessage('highwater.v1.ProduceRequest', random, (field) => {
+    if (field.name === 'batches') return batches;
+    if (field.name !== 'partitions') return override(field);
+    return [{ topic: oneOf(random, topicNames), partition: 0, batch_bytes: batches.length }];
+  });
+}
+
+function randomBatch(random: FuzzRandom): Buffer {
+  const builder = new BatchBuilder({ maxBytes: 16_384 });
+  const bytes = () => oneOf(random, [null, '', 'a', 'b', 'x'.repeat(1_500)]);
+  const times = several(1 + random.below(4), () => oneOf(random, timestamps));
+  for (const timestamp of times) builder.append(timestamp, bytes(), bytes());
+  if (random.below(2) === 0) return builder.seal(unsequenced);
+  return builder.seal({
+    producerId: oneOf(random, [0, 1, 2, 2 ** 53 - 1]),
+    producerEpoch: oneOf(random, [0, 1, 32_767]),
+    baseSequence: oneOf(random, [0, 0, 1, 2, 3, 2 ** 31 - 1]),
+  });
+}

@@ -1,0 +1,22 @@
+import type { FuzzTarget } from './runner.ts';
+
+/** All targets, loaded lazily. Their regression inputs are in `corpus/<name>/`. */
+export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = {
+  'record-batch': async () => (await import('./targets/record-batch.ts')).recordBatchTarget,
+  'compressed-batch': async () => (await import('./targets/record-batch.ts')).compressedBatchTarget,
+  messages: async () => (await import('./targets/messages.ts')).messagesTarget,
+  'metadata-records': async () => (await import('./targets/messages.ts')).metadataRecordsTarget,
+  'raft-message': async () => (await import('./targets/raft.ts')).raftMessageTarget,
+  'raft-rows': async () => (await import('./targets/raft.ts')).raftRowsTarget,
+  'link-frames': async () => (await import('./targets/peer-link.ts')).linkFramesTarget,
+  hello: async () => (await import('./targets/peer-link.ts')).helloTarget,
+  'request-envelope': async () => (await import('./targets/peer-link.ts')).requestEnvelopeTarget,
+  'error-details': async () => (await import('./targets/messages.ts')).errorDetailsTarget,
+  'log-record': async () => (await import('./targets/stored-files.ts')).logRecordTarget,
+  'producer-snapshot': async () =>
+    (await import('./targets/stored-files.ts')).producerSnapshotTarget,
+  'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
+  'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
+  'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
+  settings: async () => (await import('./targets/settings.ts')).settingsTarget,
+};

@@ -1,0 +1,45 @@
+/**
+ * Bundles a test program into one JavaScript file, without type checking. Use it for processes that
+ * start often or run long: `tsx` adds a second to each start, and its preservation of function
+ * names takes a sixth of a simulator run.
+ */
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { build, type Plugin } from 'esbuild';
+
+/** Inside node_modules, so that the bundle can resolve its external packages. */
+const directory = join(import.meta.dirname, '../../node_modules/.cache/test-bundles');
+
+/** Keeps `import.meta.url` pointing at each module's source file. */
+const preserveSourceUrls: Plugin = {
+  name: 'preserve-source-urls',
+  setup(bundler) {
+    bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+      const url = JSON.stringify(pathToFileURL(path).href);
+      const text = await readFile(path, 'utf8');
+      return { contents: text.replaceAll('import.meta.url', url), loader: 'ts' };
+    });
+  },
+};
+
+/** Bundles `module` with its repository imports and returns the bundle's path. */
+export async function bundleProgram(module: string): Promise<string> {
+  const { outputFiles } = await build({
+    entryPoints: [module],
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    // The oldest supported version, which lacks `using`.
+    target: 'node20',
+    plugins: [preserveSourceUrls],
+    write: false,
+  });
+  const path = join(directory, `${basename(module, '.ts')}.mjs`);
+  await mkdir(directory, { recursive: true });
+  // Rename into place, because a concurrent run may be loading the same bundle.
+  await writeFile(`${path}.${process.pid}`, outputFiles[0]?.contents ?? '');
+  await rename(`${path}.${process.pid}`, path);
+  return path;
+}

@@ -1,1 +1,0 @@
-export { History } from '../../broker/testing/history.ts';

@@ -1,1 +1,0 @@
-export { SteadyWriter } from '../../broker/testing/steady-writer.ts';
