@@ -53,7 +53,7 @@ const layers = [
     'api-is-protocol-neutral',
     'broker/api must not depend on a wire protocol. Translate in the listener.',
     { path: '^broker/api/' },
-    { path: '^(proto/(generated/|rpc/|kafka/|runtime/rpc\\.ts)|broker/listeners/)' },
+    { path: '^(proto/(generated/|rpc/|link/|kafka/|runtime/rpc\\.ts)|broker/listeners/)' },
   ),
   forbid(
     'ports-do-not-import-implementations',

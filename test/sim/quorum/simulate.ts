@@ -38,8 +38,8 @@ const linkTimings = {
   dialMs: 200,
   heartbeatMs: 150,
   silentMs: 500,
-  backoffMsMin: 5,
-  backoffMsMax: 60,
+  minBackoffMs: 5,
+  maxBackoffMs: 60,
 };
 
 export async function simulateQuorum(
