@@ -201,7 +201,6 @@ export class BrokerRole {
       logs,
       node: this.#runtime,
       logger: machine.logger,
-      rules: machine.rules?.replica,
       refreshBatchSize: machine.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
     });

@@ -90,7 +90,6 @@ export class ControllerRole {
       clock,
       logger,
       sessionMs,
-      roundRules: machine.rules?.round,
       fenceBatchSize: machine.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
@@ -231,7 +230,6 @@ function createQuorum(
     timing: raftTiming(electionMs, snapshots),
     snapshotEveryBytes: snapshots.everyBytes,
     freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
-    ...(machine.rules === undefined ? {} : { rules: machine.rules.quorum }),
     onFatal: (error) => options.onFailure(error),
   });
 }

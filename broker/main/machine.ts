@@ -4,9 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
-import type { RoundRules } from '../../controller/state/core/elections/election.ts';
 import {
   createTcpNetwork,
   type LinkCredentials,
@@ -31,7 +29,6 @@ import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
-import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
   type Certificates,
@@ -42,13 +39,6 @@ import {
 } from '../security/certificates.ts';
 import type { LogLimits } from '../storage/log-config.ts';
 import { shareOpenFiles } from './resource-limits.ts';
-
-/** The rules of the cores that can be broken, to see whether anybody notices. */
-export interface NodeRules {
-  readonly replica: ReplicaRules;
-  readonly round: RoundRules;
-  readonly quorum: QuorumRules;
-}
 
 export interface Machine {
   readonly clock: Clock;
@@ -70,8 +60,6 @@ export interface Machine {
   readText(path: string): string;
   /** Registers a listener to call whenever such files may have changed. */
   onReload(listener: () => void): void;
-  /** Every rule holds, unless a simulation breaks one. */
-  readonly rules?: NodeRules;
   /** Overrides log limits, to fit the machine or so that a simulation reaches them. */
   readonly logLimits?: Partial<LogLimits>;
   /** A separate random source for the logs, which keeps recorded simulation seeds stable. */

@@ -33,7 +33,6 @@ import {
   type ReadRequest,
   type ReadVerdict,
 } from './core/reading.ts';
-import type { Rules } from './core/rules.ts';
 import { isDegraded } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
 import { createPartition, step } from './core/state-machine.ts';
@@ -75,8 +74,6 @@ export interface ReplicaHost {
   readonly brokerEpoch: BrokerEpoch;
   readonly node: ReplicaNode;
   readonly isLeaseHeld: () => boolean;
-  /** Every rule, unless a simulation breaks one. */
-  readonly rules: Rules | undefined;
 }
 
 /** What a replica inherits from earlier replicas of its partition on this node. */
@@ -130,7 +127,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     inherited: InheritedState,
     onUnhealthy: (replica: PartitionDriver) => void,
   ) {
-    const { nodeId, brokerEpoch, rules } = host;
+    const { nodeId, brokerEpoch } = host;
     this.topicId = log.key.topicId;
     this.partition = committed.partition;
     this.log = new ReplicaLog(log);
@@ -147,7 +144,6 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       forfeitedEpoch: inherited.forfeitedEpoch,
       isLeaseHeld: host.isLeaseHeld(),
       streams: inherited.streams,
-      ...(rules === undefined ? {} : { rules }),
     });
     this.#node = host.node;
     this.#onUnhealthy = onUnhealthy;

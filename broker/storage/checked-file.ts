@@ -5,7 +5,6 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { type FileSystem, writeAll } from '../../proto/runtime/file-system.ts';
-import { everyRule, type LogRules } from './core/rules.ts';
 
 /** A larger file cannot be one of ours, and is rejected unread. */
 const maxFileBytes = 64 * 1024;
@@ -17,12 +16,11 @@ export async function writeCheckedFile(
   fs: FileSystem,
   location: { readonly directory: string; readonly name: string },
   content: CheckedContent,
-  rules: LogRules = everyRule,
 ): Promise<void> {
   const path = `${location.directory}/${location.name}`;
-  const writePath = rules.replacesWhole ? `${path}.tmp` : path;
+  const tempPath = `${path}.tmp`;
   const bytes = Buffer.from(formatCheckedFile(content));
-  const file = await fs.open(writePath, 'create');
+  const file = await fs.open(tempPath, 'create');
   try {
     await file.truncate(0);
     await writeAll(file, [bytes], 0);
@@ -30,7 +28,7 @@ export async function writeCheckedFile(
   } finally {
     await file.close();
   }
-  if (rules.replacesWhole) await fs.rename(writePath, path);
+  await fs.rename(tempPath, path);
   await fs.syncDirectory(location.directory);
 }
 

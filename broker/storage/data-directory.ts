@@ -27,7 +27,6 @@ import {
   writeAll,
 } from '../../proto/runtime/file-system.ts';
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
-import { everyRule, type LogRules } from './core/rules.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
 
 /** The version of the on-disk layout, which docs/storage-format.md describes. */
@@ -57,7 +56,6 @@ export class DataDirectory {
   /** Set if the previous process shut down cleanly. Undefined after a crash or on first use. */
   readonly cleanShutdown: CleanShutdown | undefined;
   readonly #lock: DirectoryLock;
-  readonly #rules: LogRules;
 
   private constructor(
     fs: FileSystem,
@@ -66,7 +64,6 @@ export class DataDirectory {
       readonly identity: DirectoryIdentity | undefined;
       readonly cleanShutdown: CleanShutdown | undefined;
       readonly lock: DirectoryLock;
-      readonly rules: LogRules;
     },
   ) {
     this.fs = fs;
@@ -74,15 +71,10 @@ export class DataDirectory {
     this.#identity = found.identity;
     this.cleanShutdown = found.cleanShutdown;
     this.#lock = found.lock;
-    this.#rules = found.rules;
   }
 
   /** Creates the directory if necessary, locks it, and reads its control files. */
-  static async open(
-    fs: FileSystem,
-    path: string,
-    rules: LogRules = everyRule,
-  ): Promise<DataDirectory> {
+  static async open(fs: FileSystem, path: string): Promise<DataDirectory> {
     if ((await fs.stat(path)) === undefined) await fs.makeDirectory(path);
     const lock = await fs.lock(`${path}/lock`);
     if (lock === undefined) {
@@ -95,7 +87,7 @@ export class DataDirectory {
       // A new directory, and its `formation` file, may not have been synced by their creator.
       if (identity === undefined) await syncAncestors(fs, path);
       const cleanShutdown = await readCleanShutdown(fs, path);
-      return new DataDirectory(fs, path, { identity, cleanShutdown, lock, rules });
+      return new DataDirectory(fs, path, { identity, cleanShutdown, lock });
     } catch (error) {
       await lock.release();
       throw error;
@@ -151,7 +143,6 @@ export class DataDirectory {
       this.fs,
       { directory: this.path, name: 'identity' },
       { format: directoryFormat, ...identity },
-      this.#rules,
     );
     this.#identity = identity;
   }
@@ -185,7 +176,6 @@ export class DataDirectory {
       this.fs,
       { directory: this.path, name: 'clean-stop' },
       { brokerEpoch: shutdown.brokerEpoch ?? null },
-      this.#rules,
     );
   }
 

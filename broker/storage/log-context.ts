@@ -8,7 +8,6 @@ import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
-import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
 import { BackgroundFlusher } from './flush/background-flusher.ts';
@@ -49,7 +48,6 @@ export interface StorageOptions {
   /** An `unsynced` store with the tables `indexTables`. Closed on shutdown or failed startup. */
   readonly index: KeyValueStore;
   readonly limits?: Partial<LogLimits>;
-  readonly rules?: LogRules;
   /** Returns the settings of a log's topic. Called when the log is first used. */
   configOf(key: LogKey): LogConfig;
   /** Called once if storage fails. No more writes are acknowledged, and the node must stop. */
@@ -62,7 +60,6 @@ export interface BaseContext {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: LogLimits;
-  readonly rules: LogRules;
   readonly handles: HandlePool;
   readonly store: LogStore;
   readonly watchdog: IoWatchdog;
@@ -99,7 +96,7 @@ export interface LogContext extends BaseContext {
 }
 
 export function createBaseContext(options: StorageOptions): BaseContext {
-  const { clock, logger, rules = everyRule } = options;
+  const { clock, logger } = options;
   const { fs } = options.directory;
   const limits = { ...defaultLogLimits, ...options.limits };
   const unstored = new WriteBacklog(limits.maxUnstoredBytes);
@@ -119,7 +116,6 @@ export function createBaseContext(options: StorageOptions): BaseContext {
       logger.warn('storage-stalled', 'A disk write or flush is stalled. Check the disk.', { ms });
     },
     onDead: (ms) => {
-      if (!rules.endsOnHang) return;
       onFatal(new HighwaterError('STORAGE_ERROR', `the disk has not responded for ${ms} ms`));
     },
   });
@@ -131,7 +127,6 @@ export function createBaseContext(options: StorageOptions): BaseContext {
     clock,
     logger,
     limits,
-    rules,
     handles,
     store,
     watchdog,
@@ -146,12 +141,12 @@ export async function createLogContext(
   base: BaseContext,
   nextJournalSequence: number,
 ): Promise<LogContext> {
-  const { fs, clock, limits, rules, store, watchdog, unstored, onFatal } = base;
+  const { fs, clock, limits, store, watchdog, unstored, onFatal } = base;
   const { path, cleanShutdown } = options.directory;
   const { reserveBytes, journalFileBytes: fileBytes, maxJournalFiles: maxFiles } = limits;
   const space = await DiskSpace.watch(fs, clock, { path, reserveBytes, unstored });
   const journal = new FlushJournal(
-    { fs, space, store, path: `${path}/journal`, fileBytes, maxFiles, rules, onFatal },
+    { fs, space, store, path: `${path}/journal`, fileBytes, maxFiles, onFatal },
     nextJournalSequence,
   );
   return {

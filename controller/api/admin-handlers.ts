@@ -105,7 +105,7 @@ function clusterHandlers({
     ),
     adminHandler(
       adminService.reassignPartition,
-      (image, request) => decideReassignment(image, request, { avoided }),
+      (image, request) => decideReassignment(image, request, avoided),
       emptyResponse,
     ),
     adminHandler(

@@ -31,7 +31,6 @@ import { decideHeartbeat } from '../state/core/brokers/heartbeat.ts';
 import { decideRegistration } from '../state/core/brokers/registration.ts';
 import { brokerPresence, claimStampRenewal } from '../state/core/brokers/sessions.ts';
 import { decideProducerIds } from '../state/core/cluster.ts';
-import { everyClusterRule } from '../state/core/rules.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
@@ -157,7 +156,7 @@ async function alterPartitions(
 ) {
   monitor.recordContact(request.nodeId, request.brokerEpoch);
   const { response, isChange } = await queue.decide((image) =>
-    decideAlterPartitions(image, request, everyClusterRule, monitor.maintenance.transfers),
+    decideAlterPartitions(image, request, monitor.maintenance.transfers),
   );
   // Every proposal was rejected. Confirm leadership first: a deposed controller may not know the
   // current partition leader, and a rejected resignation is never resent.

@@ -17,7 +17,6 @@ import type { Random } from '../../proto/runtime/random.ts';
 import type { ApplyEffect, Effect, PersistEffect, SendEffect } from './core/effects.ts';
 import type { Input, InputBody, VoterChange } from './core/inputs.ts';
 import { createMember, nextTickAt, step } from './core/raft.ts';
-import type { Rules } from './core/rules.ts';
 import type { RaftState, RaftTiming } from './core/state.ts';
 import type { Voter, VoterId } from './core/voter.ts';
 import { QuorumEventLog } from './event-log.ts';
@@ -47,7 +46,6 @@ export interface QuorumOptions {
   readonly snapshotEveryBytes: number;
   /** Called at most once, when the driver has failed. The process must then exit. */
   readonly onFatal: (error: HighwaterError) => void;
-  readonly rules?: Rules;
 }
 
 const maxInputsPerStep = 1_024;
@@ -77,14 +75,13 @@ export class Quorum {
   constructor(options: QuorumOptions) {
     this.#options = options;
     this.#events = new QuorumEventLog(options.logger);
-    const { self, timing, clock, rules, store } = options;
+    const { self, timing, clock, store } = options;
     this.#state = createMember({
       self,
       timing,
       ...store.loaded,
       now: clock.now(),
       random: this.#randomFraction(),
-      ...(rules === undefined ? {} : { rules }),
     });
     this.#machine = new StateMachineDriver(options.machine, options.snapshotEveryBytes);
     this.#spaceGuard = new SnapshotSpaceGuard(options);

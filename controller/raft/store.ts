@@ -16,7 +16,6 @@ import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-valu
 import type { PersistEffect, Snapshot } from './core/effects.ts';
 import type { LogEntry, LogPosition } from './core/log.ts';
 import type { HardState } from './core/state.ts';
-import { everyStoreRule, type StoreRules } from './core/store-rules.ts';
 import {
   boundsKey,
   chunkKey,
@@ -45,11 +44,8 @@ export interface QuorumStore {
 }
 
 /** Loads the store and commits any repairs, so that damage is marked before the member can vote. */
-export async function openQuorumStore(
-  store: KeyValueStore,
-  rules?: StoreRules,
-): Promise<QuorumStore> {
-  const { loaded, recovery, repairs } = loadQuorum(store, rules);
+export async function openQuorumStore(store: KeyValueStore): Promise<QuorumStore> {
+  const { loaded, recovery, repairs } = loadQuorum(store);
   if (repairs.length > 0) await store.commit(repairs);
   const last = loaded.entries.at(-1)?.index ?? loaded.base.index;
   let bounds: LogBounds = { base: loaded.base, lastIndex: last };
@@ -186,7 +182,7 @@ const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: 
  * then ends before that row, the rest is quarantined, and a damage marker stops the member from
  * voting or leading until a leader has replaced the entries (rule B4.12).
  */
-export function loadQuorum(store: KeyValueStore, rules: StoreRules = everyStoreRule): LoadResult {
+export function loadQuorum(store: KeyValueStore): LoadResult {
   const hard = loadHardState(store);
   if (hard === undefined) {
     return {
@@ -197,19 +193,17 @@ export function loadQuorum(store: KeyValueStore, rules: StoreRules = everyStoreR
   }
   const boundsValue = store.get('quorum', boundsKey);
   const bounds = boundsValue === undefined ? undefined : decodeBounds(boundsValue);
-  const snapshot = loadSnapshot(store, rules);
-  const found = loadLog(store, { base: bounds?.base, snapshot }, rules);
-  const { base, entries, stray } = found;
-  const durableTo = rules.trustsGroups ? found.durableTo : 0;
+  const snapshot = loadSnapshot(store);
+  const { base, entries, stray, durableTo } = loadLog(store, { base: bounds?.base, snapshot });
   const last = entries.at(-1)?.index ?? base.index;
   // Without the bounds, any index may have been acknowledged.
   const recordedTo = bounds?.lastIndex ?? Number.POSITIVE_INFINITY;
   // Entries covered by the snapshot were durable, whatever the bounds say.
   const coveredTo = snapshot === 'damaged' ? 0 : (snapshot?.index ?? 0);
-  const lostTo = Math.max(rules.comparesBounds ? recordedTo : last, durableTo, coveredTo);
+  const lostTo = Math.max(recordedTo, durableTo, coveredTo);
   const isDamaged = last < lostTo || snapshot === 'damaged';
   const kept = entries.filter(({ index }) => index <= lostTo);
-  const marked = isDamaged && rules.marksDamage ? withDamage(hard, lostTo) : hard;
+  const marked = isDamaged ? withDamage(hard, lostTo) : hard;
   const loaded = {
     hard: marked,
     snapshot: snapshot === 'damaged' ? undefined : snapshot,
@@ -247,7 +241,7 @@ function voteLostError(): HighwaterError {
   );
 }
 
-function loadSnapshot(store: KeyValueStore, rules: StoreRules): Snapshot | 'damaged' | undefined {
+function loadSnapshot(store: KeyValueStore): Snapshot | 'damaged' | undefined {
   const value = store.get('quorum', snapshotKey);
   if (value === undefined) return undefined;
   const row = decodeSnapshotRow(value);
@@ -261,7 +255,7 @@ function loadSnapshot(store: KeyValueStore, rules: StoreRules): Snapshot | 'dama
   }
   const data = Buffer.concat(parts);
   const isIntact = data.length === head.bytes && crc32c(data) === head.checksum;
-  return isIntact || !rules.checksSnapshot ? { ...head, data } : 'damaged';
+  return isIntact ? { ...head, data } : 'damaged';
 }
 
 /**
@@ -274,7 +268,6 @@ function loadLog(
     readonly base: LogPosition | undefined;
     readonly snapshot: Snapshot | 'damaged' | undefined;
   },
-  rules: StoreRules,
 ): FoundEntries & { readonly base: LogPosition } {
   const { base: recorded, snapshot } = known;
   const covered = snapshot === 'damaged' ? logStart : (snapshot ?? logStart);
@@ -283,7 +276,7 @@ function loadLog(
   const base = isUsable ? (recorded ?? atSnapshot) : atSnapshot;
   const found = loadEntries(store, base);
   const last = found.entries.at(-1)?.index ?? base.index;
-  if (last >= covered.index || !rules.leavesNoHole) return { ...found, base };
+  if (last >= covered.index) return { ...found, base };
   return { ...loadEntries(store, atSnapshot), base: atSnapshot };
 }
 

@@ -21,7 +21,6 @@ import {
   recordDisconnect,
   renewSession,
 } from './core/brokers/sessions.ts';
-import type { RoundRules } from './core/elections/election.ts';
 import {
   decideElections,
   type PartitionReport,
@@ -50,7 +49,6 @@ export interface ClusterMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly sessionMs: number;
-  readonly roundRules: RoundRules | undefined;
   /**
    * Overrides the number of partitions that one metadata change releases from a broker being
    * fenced.
@@ -84,17 +82,12 @@ export class ClusterMonitor implements MetadataWatcher {
     this.#image = options.machine.image;
     this.#sessionClockAdvancedAtMs = options.clock.now();
     this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
-    const {
-      sessionMs,
-      roundRules,
-      fenceBatchSize = defaultMaintenanceOptions.fenceBatchSize,
-    } = options;
+    const { sessionMs, fenceBatchSize = defaultMaintenanceOptions.fenceBatchSize } = options;
     this.#tickMs = Math.min(maxTickMs, tickFraction * sessionMs);
     this.maintenance = createMaintenanceState({
       ...defaultMaintenanceOptions,
       sessionMs,
       fenceBatchSize,
-      ...(roundRules === undefined ? {} : { roundRules }),
     });
     options.machine.watch(this);
   }

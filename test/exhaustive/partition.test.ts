@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { breakRule } from '../scenario/replication/break-rule.ts';
+import { importMutant } from '../mutants/mutants.ts';
+import type * as Explore from './explore.ts';
 import { type Bounds, explore } from './explore.ts';
 
 /**
@@ -49,15 +50,19 @@ describe('exhaustive search of the replication core', () => {
     60_000,
   );
 
-  it('finds a four-step violation if the high watermark ignores the maximal ISR', () => {
-    const options = { ...loosePair.options, ...breakRule('waitsForMaximalIsr') };
-    const { violation } = explore({ ...loosePair, options });
+  it('finds a four-step violation if the high watermark ignores the maximal ISR', async () => {
+    const { violation } = await exploreMutant('replication/ignore-maximal-isr', loosePair);
     expect(violation?.path).toEqual(['fence 2', 'metadata 1', 'produce 1', 'flush 1']);
   });
 
-  it('finds a two-step violation if a restarted leader resumes its epoch', () => {
-    const options = { ...loosePair.options, ...breakRule('forfeitsEpoch') };
-    const { violation } = explore({ ...loosePair, options, crashes: 1 });
+  it('finds a two-step violation if a restarted leader resumes its epoch', async () => {
+    const bounds = { ...loosePair, crashes: 1 };
+    const { violation } = await exploreMutant('replication/resume-epoch-after-restart', bounds);
     expect(violation?.path).toEqual(['crash 1', 'restart 1']);
   });
 });
+
+async function exploreMutant(mutant: string, bounds: Bounds) {
+  const patched = await importMutant<typeof Explore>(mutant, 'test/exhaustive/explore.ts');
+  return patched.explore(bounds);
+}

@@ -7,13 +7,9 @@
  */
 
 import { type LogTrust, releasePartitions } from '../../controller/state/core/brokers/fencing.ts';
-import {
-  evaluateElection,
-  type RoundRules,
-} from '../../controller/state/core/elections/election.ts';
+import { evaluateElection } from '../../controller/state/core/elections/election.ts';
 import { electedState } from '../../controller/state/core/elections/election-tracker.ts';
 import { nextState, union, withIsr, without } from '../../controller/state/core/partition-state.ts';
-import type { ClusterRules } from '../../controller/state/core/rules.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
 import { type PartitionState, record } from '../../proto/metadata/records.ts';
 import { type NodeId, nodeId } from '../../proto/model/ids.ts';
@@ -29,8 +25,6 @@ export interface TailLossOptions {
   readonly maxEpoch: number;
   /** False models a recovery that does not compare the log with its verified end. */
   readonly checksVerifiedEnd?: boolean;
-  readonly roundRules?: RoundRules;
-  readonly clusterRules?: ClusterRules;
 }
 
 interface Replica {
@@ -180,12 +174,7 @@ class TailLossModel {
 
   #release(model: Model, node: NodeId, trust: LogTrust): Model {
     const hosted = { topic: this.#topic, partition: model.partition };
-    const [released] = releasePartitions(
-      [hosted],
-      node,
-      () => trust,
-      this.#options.clusterRules,
-    ).records;
+    const [released] = releasePartitions([hosted], node, () => trust).records;
     const change = released?.body;
     const isStep = change?.kind === 'roundOpened' || change?.kind === 'partitionChanged';
     return isStep && change.value.state !== undefined
@@ -218,7 +207,6 @@ class TailLossModel {
         uncleanRecovery: 'wait',
       },
       0,
-      this.#options.roundRules,
     );
     if (verdict.kind !== 'elected') return undefined;
     const verified = {

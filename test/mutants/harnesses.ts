@@ -1,104 +1,57 @@
-/** Where a mutant can be killed: each harness runs one seed with or without a rule, and says what broke. */
+/**
+ * The randomized tests, scenarios and simulators that can kill a mutant. Only their types are
+ * imported here: their code is bundled on demand, together with the patched product.
+ */
+import { deepStrictEqual, ok } from 'node:assert';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { InvariantViolation } from '../../proto/model/invariant.ts';
-import { runRandomLeaseTest } from '../broker/cluster/core/random-lease-run.ts';
-import { runCommitSimulation } from '../broker/coordinator/group/core/commit-simulation.ts';
-import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
-import { runRandomizedProducer } from '../client/producer/core/randomized-producer.ts';
-import { runRandomizedHistory } from '../controller/state/randomized-history.ts';
-import { searchTailLoss } from '../exhaustive/tail-loss.ts';
-import { runRandomizedQuorum } from '../scenario/raft/randomized.ts';
-import { breakRule } from '../scenario/replication/break-rule.ts';
-import { runRandomLagTest } from '../scenario/replication/random-lag-run.ts';
-import {
-  type RandomRunOptions,
-  runRandomPartitionTest,
-} from '../scenario/replication/random-partition-run.ts';
-import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
-import { brokenNodeRules } from '../sim/cluster/broken-rules.ts';
-import { simulateCluster } from '../sim/cluster/simulate.ts';
-import { simulateQuorum } from '../sim/quorum/simulate.ts';
-import {
-  moveAwayAndBack,
-  movedRecordCount,
-  readAfterSemiSyncWrite,
-} from '../sim/scenarios/replicated-topic.ts';
-import { brokenOf, rulesFor } from './core-rules.ts';
-import { logHarnesses } from './log-harnesses.ts';
-import { type Mutant, nameOf } from './mutants.ts';
+import type * as Lease from '../broker/cluster/core/random-lease-run.ts';
+import type * as Group from '../broker/coordinator/group/core/commit-simulation.ts';
+import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
+import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
+import type * as Producer from '../client/producer/core/randomized-producer.ts';
+import type * as RaftStore from '../controller/raft/randomized-store.ts';
+import type * as History from '../controller/state/randomized-history.ts';
+import type * as TailLoss from '../exhaustive/tail-loss.ts';
+import type * as Raft from '../scenario/raft/randomized.ts';
+import type * as Lag from '../scenario/replication/random-lag-run.ts';
+import type * as Partition from '../scenario/replication/random-partition-run.ts';
+import type * as Transcript from '../scenario/replication/transcript.ts';
+import type * as ClusterSim from '../sim/cluster/simulate.ts';
+import type * as QuorumSim from '../sim/quorum/simulate.ts';
+import type * as Topic from '../sim/scenarios/replicated-topic.ts';
+import { importMutant } from './mutants.ts';
+
+/** Runs one seed, and throws or rejects on a violation. */
+export type SeedRunner = (seed: number) => unknown;
 
 export interface Harness {
   readonly name: string;
-  readonly cores: readonly Mutant['core'][];
-  /** How many seeds a search tries at most. */
-  readonly seedsMax: number;
-  /** What broke, its checker first; undefined if everything held. No mutant: the product as it is. */
-  run(mutant: Mutant | undefined, seed: number): string | undefined | Promise<string | undefined>;
+  /** The areas whose mutants a search tries in this harness. */
+  readonly areas: readonly string[];
+  /** Set if the harness has only this many distinct runs. */
+  readonly lastSeed?: number;
+  /** Loads the harness with the named mutant, or unpatched. */
+  load(mutant: string | undefined): Promise<SeedRunner>;
 }
 
-const three = { replicas: 3, semiSyncReplicas: 2, minInsyncReplicas: 2, steps: 400 };
-const decided = { ...three, steps: 600, isProduction: true, maxRecords: 30 };
+const threeReplicas = { replicas: 3, semiSyncReplicas: 2, minInsyncReplicas: 2, steps: 400 };
+const realController = { steps: 600, isProduction: true, maxRecords: 30 };
 
-/** The cheapest first. */
+/** In search order, so the expensive simulators come last. */
 export const harnesses: readonly Harness[] = [
-  walkOf('walk of a partition', three),
-  walkOf('walk, disks replaced', { ...three, replacesDisks: true }),
-  walkOf('walk, sessions and leases', { ...three, hasSessions: true, maxRecords: 20 }),
-  walkOf('walk, over budget', { ...three, isOverBudget: true, maxRecords: 20 }),
-  walkOf('walk, slow cuts', { ...three, truncatesSlowly: true, maxRecords: 20 }),
-  {
-    name: 'walk of a leader',
-    cores: ['replica'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() => runRandomLagTest(seed, { steps: 300, broken: brokenOf('replica', mutant) })),
-  },
-  {
-    name: 'walk of a lease',
-    cores: ['membership'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() =>
-        runRandomLeaseTest(seed, { steps: 400, broken: brokenOf('membership', mutant) }),
-      ),
-  },
-  {
-    name: 'walk of a group',
-    cores: ['group'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() => runCommitSimulation(seed, { steps: 200, broken: brokenOf('group', mutant) })),
-  },
-  {
-    name: 'walk of a producer',
-    cores: ['producer', 'log'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() =>
-        runRandomizedProducer(seed, {
-          steps: 150,
-          rules: rulesFor('producer', mutant),
-          logRules: rulesFor('log', mutant),
-        }),
-      ),
-  },
-  walkOf('walk, controller decides', decided),
-  walkOf('walk, controller decides, disks replaced', { ...decided, replacesDisks: true }),
-  walkOf('walk, leaders cut off', { ...decided, isolatesLeaders: true }),
-  {
-    name: 'walk of decisions',
-    cores: ['cluster'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() =>
-        runRandomizedHistory(seed, { steps: 150, broken: brokenOf('cluster', mutant) }),
-      ),
-  },
-  quorumWalkOf('walk of a quorum', { voters: 5, spares: 0, steps: 200 }),
-  quorumWalkOf('walk, voters change', { voters: 3, spares: 2, steps: 300 }),
-  quorumWalkOf('walk, bare majorities', { voters: 5, spares: 0, steps: 200, isThin: true }),
-  quorumWalkOf('walk, voters removed', {
+  partitionHarness('partition', {}),
+  partitionHarness('partition-replaced-disks', { replacesDisks: true }),
+  partitionHarness('partition-sessions', { hasSessions: true, maxRecords: 20 }),
+  partitionHarness('partition-excess-faults', { isOverBudget: true, maxRecords: 20 }),
+  partitionHarness('partition-slow-truncation', { truncatesSlowly: true, maxRecords: 20 }),
+  partitionHarness('controller', realController),
+  partitionHarness('controller-replaced-disks', { ...realController, replacesDisks: true }),
+  partitionHarness('controller-isolated-leaders', { ...realController, isolatesLeaders: true }),
+  raftHarness('raft', { voters: 5, spares: 0, steps: 200 }),
+  raftHarness('raft-voter-changes', { voters: 3, spares: 2, steps: 300 }),
+  raftHarness('raft-bare-majorities', { voters: 5, spares: 0, steps: 200, isThin: true }),
+  raftHarness('raft-voter-removal', {
     voters: 4,
     spares: 0,
     steps: 150,
@@ -106,132 +59,173 @@ export const harnesses: readonly Harness[] = [
     removes: true,
   }),
   {
-    name: 'quorum simulator',
-    cores: ['quorum'],
-    seedsMax: 5_000,
-    run: async (mutant, seed) => (await simulateQuorum(seed, rulesFor('quorum', mutant))).violation,
+    name: 'raft-store',
+    areas: ['raft-store'],
+    load: loader<typeof RaftStore>('test/controller/raft/randomized-store.ts', (module, seed) =>
+      module.runRandomizedStore(seed),
+    ),
   },
   {
-    name: 'tail loss search',
-    cores: ['round', 'cluster'],
-    seedsMax: 2,
-    run: (mutant, seed) =>
-      searchTailLoss({
-        acks: seed === 1 ? 'all' : 'semi-sync',
-        replicas: 3,
-        copies: 2,
-        maxRecords: 1,
-        maxEpoch: 2,
-        roundRules: rulesFor('round', mutant),
-        clusterRules: rulesFor('cluster', mutant),
-      }).violation,
+    name: 'controller-history',
+    areas: ['controller'],
+    load: loader<typeof History>('test/controller/state/randomized-history.ts', (module, seed) =>
+      module.runRandomizedHistory(seed, { steps: 150 }),
+    ),
   },
   {
-    name: 'shortened log',
-    cores: ['log'],
-    seedsMax: 1,
-    run: async (mutant) =>
-      (await recoverBelowVerifiedEnd(rulesFor('log', mutant))).damage === undefined
-        ? 'S24 a log that lost verified records is not marked as damaged'
-        : undefined,
+    name: 'follower-lag',
+    areas: ['replication'],
+    load: loader<typeof Lag>('test/scenario/replication/random-lag-run.ts', (module, seed) =>
+      module.runRandomLagTest(seed, { steps: 300 }),
+    ),
   },
   {
-    name: 'linearizable read',
-    cores: ['replica'],
-    seedsMax: 1,
-    run: async (mutant) =>
-      (await readAfterSemiSyncWrite(nodeRulesOf(mutant))).includes('second')
-        ? undefined
-        : 'S16 a linearizable read missed an acknowledged record',
-  },
-  ...logHarnesses,
-  stories(),
-  {
-    // No walk of bare cores moves replicas.
-    name: 'story of a move',
-    cores: ['replica'],
-    seedsMax: 1,
-    run: async (mutant) => {
-      const { ends } = await moveAwayAndBack(nodeRulesOf(mutant));
-      if (ends.every((end) => end === movedRecordCount)) return undefined;
-      return `B3.16 ${movedRecordCount} records were acknowledged, and the logs end at ${ends.join(', ')}`;
-    },
+    name: 'lease',
+    areas: ['lease'],
+    load: loader<typeof Lease>('test/broker/cluster/core/random-lease-run.ts', (module, seed) =>
+      module.runRandomLeaseTest(seed, { steps: 400 }),
+    ),
   },
   {
-    name: 'cluster simulator',
-    cores: ['replica', 'round', 'quorum'],
-    seedsMax: 5_000,
-    run: async (mutant, seed) =>
-      (await simulateCluster(seed, { rules: nodeRulesOf(mutant) })).violation,
+    name: 'group',
+    areas: ['group'],
+    load: loader<typeof Group>(
+      'test/broker/coordinator/group/core/commit-simulation.ts',
+      (module, seed) => module.runCommitSimulation(seed, { steps: 200 }),
+    ),
+  },
+  {
+    name: 'producer',
+    areas: ['producer', 'storage'],
+    load: loader<typeof Producer>(
+      'test/client/producer/core/randomized-producer.ts',
+      (module, seed) => module.runRandomizedProducer(seed, { steps: 150 }),
+    ),
+  },
+  {
+    name: 'tail-loss',
+    areas: ['election', 'controller'],
+    lastSeed: 2,
+    load: loader<typeof TailLoss>('test/exhaustive/tail-loss.ts', (module, seed) => {
+      const acks = seed === 1 ? 'all' : 'semi-sync';
+      assertNoViolation(
+        module.searchTailLoss({ acks, replicas: 3, copies: 2, maxRecords: 1, maxEpoch: 2 }),
+      );
+    }),
+  },
+  {
+    name: 'shortened-log',
+    areas: ['storage'],
+    lastSeed: 1,
+    load: loader<typeof VerifiedEnd>('test/broker/storage/verified-end.ts', async (module) => {
+      const { damage } = await module.recoverBelowVerifiedEnd();
+      ok(damage, 'S24 a log that lost verified records is not marked as damaged');
+    }),
+  },
+  logHarness('log', { alwaysCorrupts: false }),
+  logHarness('log-corruption', { alwaysCorrupts: true }),
+  {
+    name: 'replication-transcripts',
+    areas: ['replication', 'election'],
+    lastSeed: 1,
+    load: loader<typeof Transcript>('test/scenario/replication/transcript.ts', replayTranscripts),
+  },
+  {
+    name: 'linearizable-read',
+    areas: ['replication'],
+    lastSeed: 1,
+    load: loader<typeof Topic>('test/sim/scenarios/replicated-topic.ts', async (module) => {
+      const values = await module.readAfterSemiSyncWrite();
+      ok(values.includes('second'), 'S16 a linearizable read missed an acknowledged record');
+    }),
+  },
+  {
+    name: 'reassign-and-back',
+    areas: ['replication'],
+    lastSeed: 1,
+    load: loader<typeof Topic>('test/sim/scenarios/replicated-topic.ts', async (module) => {
+      const { ends } = await module.moveAwayAndBack();
+      const count = module.movedRecordCount;
+      ok(
+        ends.every((end) => end === count),
+        `B3.16 ${count} records were acknowledged, but the logs end at ${ends.join(', ')}`,
+      );
+    }),
+  },
+  {
+    name: 'quorum-simulator',
+    areas: ['raft'],
+    load: loader<typeof QuorumSim>('test/sim/quorum/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateQuorum(seed)),
+    ),
+  },
+  {
+    name: 'cluster-simulator',
+    areas: ['replication', 'election', 'controller', 'raft'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateCluster(seed)),
+    ),
   },
 ];
 
-function walkOf(name: string, options: RandomRunOptions): Harness {
+export function getHarness(name: string): Harness {
+  const harness = harnesses.find((candidate) => candidate.name === name);
+  if (harness !== undefined) return harness;
+  const known = harnesses.map((candidate) => candidate.name).join(', ');
+  throw new Error(`unknown harness "${name}"; expected one of ${known}`);
+}
+
+function partitionHarness(name: string, options: Partial<Partition.RandomRunOptions>): Harness {
   return {
     name,
-    cores: options.isProduction === true ? ['replica', 'round', 'cluster'] : ['replica', 'round'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() => runRandomPartitionTest(seed, { ...options, broken: partitionRule(mutant) })),
+    areas: ['replication', 'election', ...(options.isProduction === true ? ['controller'] : [])],
+    load: loader<typeof Partition>(
+      'test/scenario/replication/random-partition-run.ts',
+      (module, seed) => module.runRandomPartitionTest(seed, { ...threeReplicas, ...options }),
+    ),
   };
 }
 
-function quorumWalkOf(name: string, options: Parameters<typeof runRandomizedQuorum>[1]): Harness {
+function raftHarness(name: string, options: Raft.QuorumRunOptions): Harness {
   return {
     name,
-    cores: ['quorum'],
-    seedsMax: 5_000,
-    run: (mutant, seed) =>
-      whatBroke(() =>
-        runRandomizedQuorum(seed, { ...options, broken: brokenOf('quorum', mutant) }),
-      ),
+    areas: ['raft'],
+    load: loader<typeof Raft>('test/scenario/raft/randomized.ts', (module, seed) =>
+      module.runRandomizedQuorum(seed, options),
+    ),
   };
 }
 
-/** The transcripts of replication, counted from 1 in the order of their names. */
-function stories(): Harness {
+function logHarness(name: string, { alwaysCorrupts }: { alwaysCorrupts: boolean }): Harness {
+  return {
+    name,
+    areas: ['storage'],
+    load: loader<typeof Log>(
+      'test/broker/storage/randomized/randomized-log-run.ts',
+      (module, seed) => new module.RandomizedLogRun(seed, alwaysCorrupts).run(250),
+    ),
+  };
+}
+
+function replayTranscripts({ parseTranscript, replay }: typeof Transcript): void {
   const folder = join(import.meta.dirname, '../scenario/replication');
-  const files = readdirSync(folder)
-    .filter((name) => name.endsWith('.txt'))
-    .sort();
-  return {
-    name: 'story',
-    cores: ['replica', 'round'],
-    seedsMax: files.length,
-    run: (mutant, seed) => {
-      const file = files[seed - 1];
-      if (file === undefined) return undefined;
-      const transcript = parseTranscript(readFileSync(join(folder, file), 'utf8'));
-      const rules = mutant === undefined ? {} : breakRule(mutant.switch);
-      return whatBroke(() => {
-        const happened = replay(transcript, { ...transcript.options, ...rules });
-        const at = transcript.lines.findIndex(({ expected }, line) => happened[line] !== expected);
-        if (at >= 0) throw new Untold(`${file}: ${transcript.lines[at]?.action}`);
-      });
-    },
-  };
-}
-
-/** A story that does not come out as it is told. */
-class Untold extends Error {
-  override readonly name = 'Violation';
-}
-
-function whatBroke(run: () => unknown): string | undefined {
-  try {
-    run();
-    return undefined;
-  } catch (error) {
-    if (error instanceof InvariantViolation) return `invariant of the core: ${error.message}`;
-    if (error instanceof Error && error.name === 'Violation') return error.message;
-    throw error;
+  for (const file of readdirSync(folder).filter((name) => name.endsWith('.txt'))) {
+    const transcript = parseTranscript(readFileSync(join(folder, file), 'utf8'));
+    const expected = transcript.lines.map((line) => line.expected);
+    deepStrictEqual(replay(transcript), expected, `${file} did not produce its recorded results`);
   }
 }
 
-function nodeRulesOf(mutant: Mutant | undefined): ReturnType<typeof brokenNodeRules> | undefined {
-  return mutant === undefined ? undefined : brokenNodeRules(nameOf(mutant));
+function loader<Module>(
+  path: string,
+  run: (module: Module, seed: number) => unknown,
+): Harness['load'] {
+  return async (mutant) => {
+    const module = await importMutant<Module>(mutant, path);
+    return (seed) => run(module, seed);
+  };
 }
 
-function partitionRule(mutant: Mutant | undefined): RandomRunOptions['broken'] {
-  return brokenOf('replica', mutant) ?? brokenOf('round', mutant) ?? brokenOf('cluster', mutant);
+function assertNoViolation({ violation }: { readonly violation?: string | undefined }): void {
+  ok(violation === undefined, violation);
 }

@@ -1,51 +1,62 @@
-/** The recorded kills: for each mutant a harness, the first seed that found it, and how many it took. */
+/** Decides whether a seed kills a mutant, and keeps the killing seeds in kills.json. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
+import type { Harness, SeedRunner } from './harnesses.ts';
 
-export interface Kill {
-  readonly mutant: string;
-  readonly harness: string;
-  readonly seed: number;
-  /** Seeds that the search took; the first that is tried is 1. */
-  readonly tried: number;
+/** Seeds by mutant name, then by harness name. */
+type Kills = Record<string, Record<string, number>>;
+
+export interface Verdict {
+  readonly kind: 'killed' | 'survived' | 'crashed' | 'fails unpatched';
+  readonly detail: string;
 }
 
 const path = join(import.meta.dirname, 'kills.json');
 
-export function readKills(): readonly Kill[] {
-  const read: unknown = JSON.parse(readFileSync(path, 'utf8'));
-  if (!Array.isArray(read) || !read.every(isKill)) throw new Error(`${path} is no table of kills`);
-  return read;
+/** Matched as text, because the simulators and the product wrap errors or keep only the message. */
+const programmingError =
+  /(Reference|Type|Syntax)Error|is not (defined|a function|iterable)|Cannot (read|set) properties/;
+
+/**
+ * A seed kills a mutant if it finds a violation with the patch and none without. A programming
+ * error does not count: it means that the patch is stale, not that a check noticed the bug.
+ */
+export async function tryKill(
+  mutant: string,
+  harness: Pick<Harness, 'load'>,
+  seed: number,
+): Promise<Verdict> {
+  const failure = await runSeed(await harness.load(mutant), seed);
+  if (failure === undefined) return { kind: 'survived', detail: '' };
+  const baseline = await runSeed(await harness.load(undefined), seed);
+  if (baseline !== undefined) return { kind: 'fails unpatched', detail: inspect(baseline) };
+  const detail = inspect(failure, { depth: 8 });
+  if (programmingError.test(detail)) return { kind: 'crashed', detail };
+  return { kind: 'killed', detail: summarize(failure) };
 }
 
-function isKill(row: unknown): row is Kill {
-  if (typeof row !== 'object' || row === null) return false;
-  const { mutant, harness, seed, tried } = { ...emptyRow, ...row };
-  return [mutant, harness].every(isText) && [seed, tried].every(Number.isSafeInteger);
+/** Returns the error with which the seed fails, if any. */
+async function runSeed(run: SeedRunner, seed: number): Promise<unknown> {
+  try {
+    await run(seed);
+    return undefined;
+  } catch (error) {
+    return error;
+  }
 }
 
-const emptyRow = { mutant: undefined, harness: undefined, seed: undefined, tried: undefined };
-
-function isText(value: unknown): boolean {
-  return typeof value === 'string';
+/** The first line of the root cause. */
+function summarize(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return error.cause === undefined ? error.message.replace(/\n.*/s, '') : summarize(error.cause);
 }
 
-/** Keeps one kill for each mutant and harness. */
-export function recordKill(kill: Kill): void {
-  const others = readKills().filter(
-    ({ mutant, harness }) => mutant !== kill.mutant || harness !== kill.harness,
-  );
-  const kills = [...others, kill].sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
-  writeFileSync(path, `[\n${kills.map((one) => `  ${spaced(one)}`).join(',\n')}\n]\n`);
+export function readKills(): Kills {
+  return JSON.parse(readFileSync(path, 'utf8'));
 }
 
-function keyOf({ mutant, harness }: Kill): string {
-  return `${mutant} ${harness}`;
-}
-
-function spaced(kill: Kill): string {
-  return JSON.stringify(kill)
-    .replaceAll(/([:,{])"/g, '$1 "')
-    .replaceAll(/":(\d)/g, '": $1')
-    .replace('}', ' }');
+/** Replaces the recorded seeds of a mutant. */
+export function saveKills(mutant: string, seeds: Kills[string]): void {
+  writeFileSync(path, `${JSON.stringify({ ...readKills(), [mutant]: seeds }, undefined, 2)}\n`);
 }

@@ -1,27 +1,62 @@
-import { describe, expect, test } from 'vitest';
-import { ruleNames } from './core-rules.ts';
-import { harnesses } from './harnesses.ts';
-import { readKills } from './kills.ts';
-import { mutants, nameOf } from './mutants.ts';
+/** Fast checks that the mutants fit the current code. `npm run mutants` replays their kills. */
+import { describe, expect, it } from 'vitest';
+import { getHarness } from './harnesses.ts';
+import { readKills, tryKill } from './kills.ts';
+import { mutants, patchSources } from './mutants.ts';
+import { applyPatch } from './patch.ts';
 
-/** The replay itself is `npm run mutants`. */
-describe('the table of mutants', () => {
-  test('has every switch of the cores', () => {
-    expect(mutants.map(nameOf).toSorted()).toEqual([...ruleNames].toSorted());
+describe('mutants', () => {
+  const names = mutants.map(({ name }) => name);
+
+  it.each(names)('each patch of %s matches the source exactly once', (name) => {
+    expect(patchSources(name).size).toBeGreaterThan(0);
   });
 
-  test('has the 14 breaks of the model of the design', () => {
-    const breaks = mutants.flatMap(({ model }) => (model === undefined ? [] : [model]));
-    expect(new Set(breaks).size).toBe(14);
-  });
-
-  test('has a recorded kill for each, found within 5,000 seeds of a harness that exists', () => {
+  it('each have a unique name and a recorded kill in a known harness', () => {
     const kills = readKills();
-    const killed = new Set(kills.map(({ mutant }) => mutant));
-    expect(mutants.map(nameOf).filter((name) => !killed.has(name))).toEqual([]);
-    for (const { harness, tried } of kills) {
-      expect(harnesses.map(({ name }) => name)).toContain(harness);
-      expect(tried).toBeLessThanOrEqual(5_000);
-    }
+    expect(Object.keys(kills).toSorted()).toEqual(names.toSorted());
+    for (const [name, seeds] of Object.entries(kills))
+      expect(Object.keys(seeds).map(getHarness), name).not.toEqual([]);
+  });
+});
+
+describe('applyPatch', () => {
+  const patch = { file: 'a.ts', find: 'check(a, b)', replace: 'true' };
+
+  it('matches across line breaks, comments and trailing commas', () => {
+    expect(applyPatch('x = check(\n  a, // first\n  b,\n);', patch)).toBe('x = true;');
+  });
+
+  it('substitutes the matched code for $&', () => {
+    expect(applyPatch('check(a, b);', { ...patch, replace: '!$&' })).toBe('!check(a, b);');
+  });
+
+  it('does not match inside comments, strings or longer names', () => {
+    const source = "/* check(a, b) */ recheck(a, b); 'check(a, b)'; // check(a, b)";
+    expect(() => applyPatch(source, patch)).toThrow('a.ts has 0 matches for `check(a, b)`');
+  });
+
+  it('rejects a patch that matches twice', () => {
+    expect(() => applyPatch('check(a, b); check(a, b);', patch)).toThrow('a.ts has 2 matches');
+  });
+});
+
+describe('tryKill', () => {
+  const violation = new Error('an acknowledged record was lost');
+  const wrapped = new Error('step 3 failed', { cause: new TypeError('invalid argument') });
+
+  it.each([
+    ['killed', 'only the patched run fails', violation, undefined],
+    ['survived', 'the patched run passes', undefined, undefined],
+    ['fails unpatched', 'both runs fail', violation, violation],
+    ['crashed', 'the patch throws a ReferenceError', new ReferenceError('x'), undefined],
+    ['crashed', 'the failure is caused by a TypeError', wrapped, undefined],
+  ])('reports "%s" when %s', async (kind, _, patched, unpatched) => {
+    const load = (mutant: string | undefined) =>
+      Promise.resolve(() => {
+        const error = mutant === undefined ? unpatched : patched;
+        if (error !== undefined) throw error;
+      });
+    expect(await tryKill('example', { load }, 1)).toMatchObject({ kind });
   });
 });

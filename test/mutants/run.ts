@@ -1,131 +1,119 @@
-/** The mutants' command line. Fails on a mutant that nothing kills, and on a seed that fails with every rule in place. */
+/** The `npm run mutants` command. */
 import { parseToolOptions } from '../support/tool-options.ts';
-import { type Harness, harnesses } from './harnesses.ts';
-import { type Kill, readKills, recordKill } from './kills.ts';
-import { type Mutant, mutants, nameOf } from './mutants.ts';
+import { getHarness, type Harness, harnesses } from './harnesses.ts';
+import { readKills, saveKills, tryKill, type Verdict } from './kills.ts';
+import { mutants } from './mutants.ts';
 
-const usage = `Rules of the product, broken one at a time: a checker has to notice each.
+const usage = `Patches one bug at a time into the product and checks that a test harness detects it.
 
-  npm run mutants                              replays every recorded kill and prints the table
-  npm run mutants -- --search                  looks for seeds for what has none
-  npm run mutants -- --search replica.promiseStops --in 'cluster simulator' --seeds 200
+  npm run mutants                      replay every recorded kill
+  npm run mutants -- raft/ watermark   only mutants whose name contains one of these
+  npm run mutants -- --list            describe the mutants without running them
+  npm run mutants -- --search          find and record seeds for mutants that survive
 
-  --in HARNESS   one of ${harnesses.map(({ name }) => name).join(', ')}
-  --from N       first seed of the search (1)
-  --seeds N      how many it tries`;
+Options for --search:
+  --in HARNESS   look for a kill in this harness, such as cluster-simulator
+  --from N       first seed (default: 1)
+  --seeds N      seeds to try in each harness (default: 5000)
 
-const { values, positionals } = parseToolOptions(usage, {
+Exits with 1 if a mutant is not killed.`;
+
+const { values, positionals: filters } = parseToolOptions(usage, {
   allowPositionals: true,
   options: {
+    list: { type: 'boolean', default: false },
     search: { type: 'boolean', default: false },
     in: { type: 'string' },
-    seeds: { type: 'string' },
     from: { type: 'string', default: '1' },
+    seeds: { type: 'string', default: '5000' },
   },
 });
 
-if (values.search) await search();
-else await replayAll();
+await main();
 
-async function replayAll(): Promise<void> {
-  const began = process.hrtime.bigint();
-  const kills = readKills();
-  const healthy = new Map<string, string | undefined>();
-  let failures = 0;
-  const rows: string[][] = [];
-  for (const mutant of mutants) {
-    const own = kills.filter((kill) => kill.mutant === nameOf(mutant));
-    if (own.length === 0) rows.push(rowOf(mutant, undefined, 'NOT KILLED'));
-    if (own.length === 0) failures++;
-    for (const kill of own) {
-      const verdict = await replayOne(mutant, kill, healthy);
-      if (verdict.isFailure) failures++;
-      rows.push(rowOf(mutant, kill, verdict.text));
-    }
-  }
-  print([['rule', 'mutant', 'what it breaks', 'harness', 'seed', 'tried', 'killed by'], ...rows]);
-  const seconds = Number(process.hrtime.bigint() - began) / 1e9;
-  const models = mutants.filter(({ model }) => model !== undefined).length;
-  console.log(
-    `${mutants.length} mutants, ${models} of them of the design's model, ${kills.length} kills, ` +
-      `${failures} failures, ${seconds.toFixed(1)} s`,
+async function main(): Promise<void> {
+  const selected = mutants.filter(
+    ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
   );
+  if (selected.length === 0)
+    throw new Error(`no mutant matches "${filters.join(' ')}". Run "npm run mutants -- --list".`);
+  if (values.list) {
+    for (const { name, rule, breaks } of selected) printRow(name, `${rule.padEnd(6)} ${breaks}`);
+    return;
+  }
+  let failures = 0;
+  for (const { name } of selected) {
+    const isKilled = values.search ? await search(name) : await replay(name);
+    if (!isKilled) failures++;
+  }
+  console.log(`${selected.length} mutants, ${failures} failures, ${process.uptime().toFixed(1)} s`);
   if (failures > 0) process.exitCode = 1;
 }
 
-/** The seed has to break something without the rule, and nothing with it. */
-async function replayOne(
-  mutant: Mutant,
-  { harness: name, seed }: Kill,
-  healthy: Map<string, string | undefined>,
-): Promise<{ readonly isFailure: boolean; readonly text: string }> {
-  const harness = harnesses.find((one) => one.name === name);
-  if (harness === undefined) return { isFailure: true, text: `NO SUCH HARNESS` };
-  const key = `${name} ${seed}`;
-  if (!healthy.has(key)) healthy.set(key, await harness.run(undefined, seed));
-  const fault = healthy.get(key);
-  if (fault !== undefined) return { isFailure: true, text: `FAILS WITH EVERY RULE: ${fault}` };
-  const found = await harness.run(mutant, seed);
-  if (found === undefined) return { isFailure: true, text: 'SURVIVES' };
-  return { isFailure: false, text: checkerOf(found) };
+/** Returns true if the mutant has recorded seeds and each of them still kills it. */
+async function replay(mutant: string): Promise<boolean> {
+  const { valid, stale } = await checkRecordedSeeds(mutant);
+  const isKilled = valid.size > 0 && stale.length === 0;
+  if (!isKilled) console.log(`  To find a seed, run: npm run mutants -- --search ${mutant}`);
+  return isKilled;
 }
 
-async function search(): Promise<void> {
-  const known = new Set(readKills().map(({ mutant }) => mutant));
-  const wanted = mutants.filter((mutant) =>
-    positionals.length === 0 ? !known.has(nameOf(mutant)) : positionals.includes(nameOf(mutant)),
+/** Replaces the mutant's stale seeds, and finds a first seed if it has none. */
+async function search(mutant: string): Promise<boolean> {
+  const { valid, stale } = await checkRecordedSeeds(mutant);
+  const required = values.in === undefined ? stale : [getHarness(values.in)];
+  const fallbacks = harnesses.filter(
+    ({ areas }) => values.in === undefined && areas.some((area) => mutant.startsWith(`${area}/`)),
   );
-  for (const mutant of wanted) {
-    const usable = harnesses.filter(
-      ({ name, cores }) =>
-        cores.includes(mutant.core) && (values.in === undefined || name === values.in),
-    );
-    let isKilled = false;
-    for (const harness of usable) {
-      isKilled = await searchIn(mutant, harness);
-      if (isKilled) break;
-    }
-    if (!isKilled) process.exitCode = 1;
+  for (const harness of new Set([...required, ...fallbacks])) {
+    if (valid.size > 0 && !required.includes(harness)) break;
+    const seed = valid.get(harness.name) ?? (await findSeed(mutant, harness));
+    if (seed !== undefined) valid.set(harness.name, seed);
   }
+  const isKilled = values.in === undefined ? valid.size > 0 : valid.has(values.in);
+  if (isKilled) saveKills(mutant, Object.fromEntries(valid));
+  return isKilled;
 }
 
-async function searchIn(mutant: Mutant, harness: Harness): Promise<boolean> {
-  const from = Number(values.from);
-  const most = Math.min(harness.seedsMax, Number(values.seeds ?? 'Infinity'));
-  for (let tried = 1; tried <= most; tried++) {
-    const seed = from + tried - 1;
-    const found = await harness.run(mutant, seed);
-    if (found === undefined || (await harness.run(undefined, seed)) !== undefined) continue;
-    recordKill({ mutant: nameOf(mutant), harness: harness.name, seed, tried });
-    console.log(`${nameOf(mutant)}: ${harness.name}, seed ${seed}, ${tried} tried: ${found}`);
-    return true;
+async function checkRecordedSeeds(
+  mutant: string,
+): Promise<{ valid: Map<string, number>; stale: Harness[] }> {
+  const valid = new Map<string, number>();
+  const stale: Harness[] = [];
+  for (const [name, seed] of Object.entries(readKills()[mutant] ?? {})) {
+    const harness = getHarness(name);
+    const verdict = await tryKill(mutant, harness, seed);
+    printVerdict(mutant, harness, seed, verdict);
+    if (verdict.kind === 'killed') valid.set(name, seed);
+    else stale.push(harness);
   }
-  console.log(`${nameOf(mutant)}: ${harness.name}, ${most} tried, not killed`);
-  return false;
+  return { valid, stale };
 }
 
-/** The invariant's name: what stands before the colon, or the number of the invariant or of the rule. */
-function checkerOf(found: string): string {
-  const line = found.split('\n')[0] ?? '';
-  return /^[SB][\d.]+(?=[ ,:])/.exec(line)?.[0] ?? line.split(':')[0]?.slice(0, 40) ?? '';
+async function findSeed(mutant: string, harness: Harness): Promise<number | undefined> {
+  const first = Number(values.from);
+  const last = Math.min(first + Number(values.seeds) - 1, harness.lastSeed ?? Infinity);
+  for (let seed = first; seed <= last; seed++) {
+    const verdict = await tryKill(mutant, harness, seed);
+    if (verdict.kind !== 'survived') printVerdict(mutant, harness, seed, verdict);
+    if (verdict.kind === 'killed') return seed;
+    if (verdict.kind === 'crashed') return undefined;
+  }
+  printRow(mutant, `NOT KILLED in ${harness.name}, seeds ${first}..${last}`);
+  return undefined;
 }
 
-function rowOf(mutant: Mutant, kill: Kill | undefined, killedBy: string): string[] {
-  const { rule, breaks, model } = mutant;
-  const what = model === undefined ? breaks : `${breaks} (${model})`;
-  const { harness = '', seed = '', tried = '' } = kill ?? {};
-  return [rule, nameOf(mutant), what, harness, String(seed), String(tried), killedBy];
+function printVerdict(
+  mutant: string,
+  harness: Harness,
+  seed: number,
+  { kind, detail }: Verdict,
+): void {
+  const run = `${harness.name}, seed ${seed}`;
+  if (kind === 'killed') printRow(mutant, `killed in ${run}: ${detail.slice(0, 80)}`);
+  else printRow(mutant, `${kind.toUpperCase()} in ${run}\n${detail}`.trimEnd());
 }
 
-function print(rows: readonly (readonly string[])[]): void {
-  const widths = rows[0]?.map((_, column) =>
-    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
-  );
-  for (const row of rows)
-    console.log(
-      row
-        .map((cell, column) => cell.padEnd(widths?.[column] ?? 0))
-        .join('  ')
-        .trimEnd(),
-    );
+function printRow(mutant: string, text: string): void {
+  console.log(`${mutant.padEnd(44)} ${text}`);
 }

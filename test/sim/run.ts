@@ -6,8 +6,8 @@ import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
 import { variantNames, variants } from './cluster/variants/variants.ts';
 import { clusterGoals, quorumGoals } from './goals.ts';
-import { runRange, workersFor } from './runner/seed-pool.ts';
-import { replayCommand, runSeed, type SeedRun } from './runner/seed-run.ts';
+import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
+import { replayCommand, type SeedRun } from './runner/seed-run.ts';
 import { shrink } from './runner/shrink.ts';
 import type { RunResult } from './world.ts';
 
@@ -19,7 +19,7 @@ const usage = `Simulates clusters on virtual time. The same seed always produces
 
   --of cluster|quorum     simulate a whole cluster (default) or only the controller quorum
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
-  --without RULE          breaks one rule of the product, as listed by npm run mutants
+  --mutant NAME           patch a bug into the product (see npm run mutants -- --list)
   --faults 1,2,3 | none   inject only these of the seed's faults
   --leave-out PART,...    omit or reduce: ${reducibleParts.join(', ')}
   --workers N             number of processes (default: one per CPU)
@@ -33,7 +33,7 @@ const { values } = parseToolOptions(usage, {
     seeds: { type: 'string' },
     minutes: { type: 'string' },
     of: { type: 'string', default: 'cluster' },
-    without: { type: 'string' },
+    mutant: { type: 'string' },
     'over-budget': { type: 'boolean', default: false },
     deleting: { type: 'boolean', default: false },
     'going-back': { type: 'boolean', default: false },
@@ -111,7 +111,7 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
   if (run.of !== 'cluster' || !isUnreduced) return;
   const invariantOf = (violation: string | undefined) => violation?.split(':', 1)[0];
   const smaller = await shrink(failed.reached.get('fault') ?? 0, async (reduction) => {
-    const { violation } = await runSeed({ ...run, reduction }, failed.seed);
+    const { violation } = await runInThisProcess({ ...run, reduction }, failed.seed);
     return violation !== undefined && invariantOf(violation) === invariantOf(failed.violation);
   });
   console.log(`smaller: ${replayCommand({ ...run, reduction: smaller }, failed.seed)}`);
@@ -127,13 +127,13 @@ function checkGoals(reached: ReadonlyMap<string, number>): void {
 }
 
 function parseRun(): SeedRun {
-  const { of, without, faults } = values;
+  const { of, mutant, faults } = values;
   if (of !== 'cluster' && of !== 'quorum')
     throw new Error(`unknown simulator "${of}"; expected cluster or quorum`);
   const numbers = faults === 'none' ? [] : faults?.split(',').map(Number);
   return {
     of,
-    without,
+    mutant,
     variants: variantNames.filter((name) => values[name]),
     reduction: { ...nothingLeftOut, faults: numbers, leftOut: parseLeftOut() },
   };

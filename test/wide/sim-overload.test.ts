@@ -21,7 +21,6 @@ describe('slow controllers flooded with admin requests', () => {
     const brokers = Array.from({ length: through + 1 }, () => 'broker' as const);
     const { world, cluster } = createCluster(
       ['controller', 'controller', 'controller', ...brokers],
-      undefined,
       defaults,
     );
     const { time } = world;
@@ -74,11 +73,7 @@ describe('slow controllers flooded with admin requests', () => {
 describe('a controller link saturated by large admin requests', () => {
   it('still delivers heartbeats and election reports in time', async () => {
     const defaults = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
-    const { world, cluster } = createCluster(
-      ['controller', 'broker', 'broker'],
-      undefined,
-      defaults,
-    );
+    const { world, cluster } = createCluster(['controller', 'broker', 'broker'], defaults);
     const { time, network } = world;
     for (const node of cluster.nodes) node.start();
     await time.advance(5_000);
@@ -114,7 +109,7 @@ describe('the web console with many partitions and high latency', () => {
   const browserWaitsMs = 10_000;
 
   it('returns the first groups before the browser times out', async () => {
-    const { world, cluster } = createCluster(['broker,controller'], undefined, { latencyMs: 200 });
+    const { world, cluster } = createCluster(['broker,controller'], { latencyMs: 200 });
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
     for (const node of cluster.nodes) node.start();

@@ -11,7 +11,7 @@ describe('wall clocks set a month ahead', () => {
    */
   async function leftAfter(wrong: readonly number[]) {
     const settings = { 'retention-check-ms': '500', 'offsets-retention-ms': '100000' };
-    const { world, cluster } = createCluster(roles, undefined, { settings });
+    const { world, cluster } = createCluster(roles, { settings });
     const { time } = world;
     for (const node of cluster.nodes) node.start();
     const client = await time.complete(connectClient(cluster), 30_000);

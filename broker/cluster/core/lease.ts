@@ -11,7 +11,6 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
-import type { MembershipRules } from './rules.ts';
 
 export interface LeaseState {
   /** The session timeout in this broker's settings. */
@@ -26,14 +25,13 @@ export interface LeaseState {
   grantedAt: Revision;
   /** The revision that this broker's replicas have applied. */
   applied: Revision;
-  readonly rules: MembershipRules;
 }
 
 /** Several heartbeats fit in a session, so that some may be lost or late. */
 const minHeartbeatsPerSession = 4;
 
 /** The state of a broker that has just started. */
-export function noLease(): Omit<LeaseState, 'sessionMs' | 'rules'> {
+export function noLease(): Omit<LeaseState, 'sessionMs'> {
   const none = revision(0);
   return {
     sessionsMs: new Map(),
@@ -77,7 +75,7 @@ export function recordMissedFence(state: LeaseState, endedAt: Revision): void {
 }
 
 export function holdsLease(state: LeaseState, nowMs: number): boolean {
-  const hasMetadata = state.applied >= state.grantedAt || !state.rules.leaseAwaitsMetadata;
+  const hasMetadata = state.applied >= state.grantedAt;
   return nowMs < state.leaseUntilMs && hasMetadata;
 }
 

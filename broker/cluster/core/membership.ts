@@ -21,7 +21,6 @@ import {
   recordMissedFence,
   updateLease,
 } from './lease.ts';
-import { everyMembershipRule, type MembershipRules } from './rules.ts';
 
 export interface MembershipState extends LeaseState {
   /** All known controllers. Updated when the voter set changes. */
@@ -97,8 +96,6 @@ export function initialMembership(options: {
   readonly controllers: readonly NodeId[];
   readonly sessionMs: number;
   readonly heartbeatMs: number;
-  /** Every rule holds, unless a test breaks one. */
-  readonly rules?: MembershipRules;
 }): MembershipState {
   return {
     ...options,
@@ -112,7 +109,6 @@ export function initialMembership(options: {
     ...noLease(),
     isLeaseHeld: false,
     isFenced: true,
-    rules: options.rules ?? everyMembershipRule,
   };
 }
 
@@ -164,7 +160,7 @@ export function dueAt(state: MembershipState): number {
  * Checks the lease first, so that work queued during a stall sees that it has expired (rule B3.14).
  */
 function tick(state: MembershipState, nowMs: number): MembershipEffect[] {
-  const effects = state.rules.judgesLeaseFirst ? checkLease(state, nowMs) : [];
+  const effects = checkLease(state, nowMs);
   if (nowMs < state.nextHeartbeatMs || state.phase === 'stopped') return effects;
   // Poll faster while the active controller is unknown, since other work waits for it.
   const intervalMs = state.active === undefined ? discoveryIntervalMs : state.heartbeatMs;
@@ -205,7 +201,8 @@ function onRegistered(
   input: Extract<MembershipInput, { kind: 'registered' }>,
 ): MembershipEffect[] {
   state.registeringAt = undefined;
-  if (state.phase !== 'unregistered' && state.rules.keepsEpoch) return [];
+  // An incarnation keeps its first broker epoch, so ignore a late response (rule B3.9).
+  if (state.phase !== 'unregistered') return [];
   state.phase = 'registered';
   state.brokerEpoch = input.brokerEpoch;
   state.nextHeartbeatMs = 0;
@@ -230,11 +227,11 @@ function onHeartbeatResponse(
   input: Extract<MembershipInput, { kind: 'heartbeat-response' }>,
 ): MembershipEffect[] {
   const { response, from } = input;
-  const { rules } = state;
-  const isActive = response.isActive && (response.term >= state.term || !rules.followsLatestTerm);
-  const renews = isActive && (response.renewsLease || !rules.needsMajority);
-  const fromMs = rules.leaseFromSending ? input.sentMs : input.nowMs;
-  const grant = { fromMs, revision: response.revision, nowMs: input.nowMs };
+  // A controller of an earlier term may not know yet that it was deposed (rule B3.5).
+  const isActive = response.isActive && response.term >= state.term;
+  const renews = isActive && response.renewsLease;
+  // The lease counts from the request, so it ends before the controller's session (rule B3.13).
+  const grant = { fromMs: input.sentMs, revision: response.revision, nowMs: input.nowMs };
   updateLease(state, { from, sessionMs: response.sessionMs }, renews ? grant : undefined);
   state.nextHeartbeatMs = Math.min(
     state.nextHeartbeatMs,

@@ -132,7 +132,7 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
   if (role.kind !== 'follower' || role.phase !== 'started') return;
   if (input.stream !== role.stream || input.leaderEpoch !== role.epoch) return;
   // Once a higher epoch is applied, accept nothing from the old leader, whatever the role.
-  if (state.rules.promiseStops && state.metadata?.leaderEpoch !== role.epoch) return;
+  if (state.metadata?.leaderEpoch !== role.epoch) return;
   if (input.endOffset > input.baseOffset) {
     if (!continuesLog(state, input)) {
       role.phase = 'closed';
@@ -178,7 +178,7 @@ export function onLeaderReachable(
  * Reports the log's offsets, withholding the stored end until the epoch is verified (rule B2.1).
  */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
-  const { log, rules } = state;
+  const { log } = state;
   const isVerified = state.verifiedEpoch >= role.epoch && log.stored >= (role.epochStart ?? 0);
   effects.push({
     kind: 'report',
@@ -187,7 +187,7 @@ export function report(state: PartitionState, role: Follower, effects: Effect[])
     stream: role.stream,
     leaderEpoch: role.epoch,
     logEnd: log.end,
-    storedEnd: isVerified || !rules.countsFromEpochStart ? log.stored : undefined,
+    storedEnd: isVerified ? log.stored : undefined,
     logStart: log.start,
   });
 }
@@ -209,7 +209,8 @@ function onDiverged(
   const hasLost = log.end > leaderEnd.endOffset && mayHoldLostRecords(state, role);
   if (hasNoCommonEpoch && leaderEnd.endOffset >= watermark && !hasLost)
     return restartLog(state, role, leaderEnd.endOffset, effects);
-  if (point < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
+  // Halt instead of discarding committed records (rule B2.7).
+  if (point < watermark && !mayHaveMissedLoss(state, role)) {
     state.role = { kind: 'stopped', why: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
     effects.push({

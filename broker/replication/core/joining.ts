@@ -22,9 +22,7 @@ const noCandidates: readonly Candidate[] = [];
 
 /** The followers that have stored up to both the high watermark and the epoch start (rule B3.4). */
 export function joiners(state: PartitionState, leader: Leader): NodeId[] {
-  const requiredEnd = state.rules.joinsAtWatermark
-    ? Math.max(state.watermark, leader.epochStart)
-    : 0;
+  const requiredEnd = Math.max(state.watermark, leader.epochStart);
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
     if (storedEnd >= requiredEnd) joining.push(node);
@@ -107,7 +105,8 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
     const progress = leader.followers.get(nodeId);
     if (progress?.phase !== 'started' || progress.storedEnd === undefined) continue;
     const { storedEnd, joinsAt, logStart } = progress;
-    if (storedEnd < joinsAt && state.rules.joinsWithAcknowledged) continue;
+    // It must hold everything that was acknowledged at semi-sync before its stream opened.
+    if (storedEnd < joinsAt) continue;
     if (logStart < state.log.start) continue;
     if (lagMs(state, leader, nodeId) > maxLagMs) continue;
     found.push([nodeId, progress]);

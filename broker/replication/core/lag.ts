@@ -29,7 +29,8 @@ export function updateLag(state: PartitionState, leader: Leader): void {
   const { servedMs, nowMs } = leader;
   const spacingMs = (state.metadata?.settings.maxLagTimeMs ?? Infinity) / maxSamples;
   for (const progress of leader.followers.values()) {
-    if (progress.phase === 'closed' && state.rules.lagsWithoutStream) continue;
+    // A follower without a stream lags, whatever it has stored.
+    if (progress.phase === 'closed') continue;
     if ((progress.storedEnd ?? -1) >= end) {
       progress.caughtUpMs = servedMs;
       progress.behindSinceMs = undefined;
@@ -60,8 +61,7 @@ export function lagMs(state: PartitionState, leader: Leader, node: NodeId): numb
   const progress = leader.followers.get(node);
   // A member that never opened a stream in this epoch lags since the epoch began.
   if (progress === undefined) return leader.servedMs;
-  const counts = progress.phase !== 'closed' || !state.rules.lagsWithoutStream;
-  if (counts && (progress.storedEnd ?? -1) >= state.log.end) return 0;
+  if (progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end) return 0;
   return leader.servedMs - progress.caughtUpMs;
 }
 

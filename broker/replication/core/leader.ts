@@ -86,7 +86,7 @@ export function advance(state: PartitionState, leader: Leader, effects: Effect[]
 export function stepDown(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting } = leader;
   const unacknowledged = waiting.leader.length + waiting.semiSync.length + waiting.all.length;
-  if (state.rules.failsWaitersAtStepDown) failAll(leader, 'LEADERSHIP_LOST', effects);
+  failAll(leader, 'LEADERSHIP_LOST', effects);
   for (const [follower, { stream, phase }] of leader.followers) {
     if (phase !== 'closed') effects.push({ kind: 'close-follower', follower, stream });
   }
@@ -107,9 +107,9 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
 export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): void {
   if (state.role.kind !== 'leader') return;
   const leader = state.role;
-  const passedMs = state.rules.countsServedTime ? tick.ableToServeMs : tick.nowMs - leader.nowMs;
   leader.nowMs = tick.nowMs;
-  leader.servedMs += passedMs;
+  // Time in which the leader itself was stalled does not count as follower lag (rule B3.6).
+  leader.servedMs += tick.ableToServeMs;
   if (leader.transfer !== undefined && leader.transfer.deadlineMs <= tick.nowMs) {
     leader.transfer = undefined;
   }
@@ -123,7 +123,7 @@ export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): 
 /** Losing the lease fails pending acks=leader requests, which no follower confirms (rule 6.7). */
 export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: Effect[]): void {
   state.isLeaseHeld = isHeld;
-  if (isHeld || state.role.kind !== 'leader' || !state.rules.needsLease) return;
+  if (isHeld || state.role.kind !== 'leader') return;
   failQueue(state.role.waiting.leader, 'LEASE_LOST', effects);
 }
 
@@ -163,7 +163,8 @@ export function onProposalResolved(
   if (pending === undefined || pending.proposal.proposal !== input.proposal) return;
   const { response } = input;
   if (response.kind === 'accepted') {
-    if (response.partitionEpoch <= committed.partitionEpoch && state.rules.ignoresOlder) return;
+    // Metadata may already have delivered this change or a later one (rule B3.5).
+    if (response.partitionEpoch <= committed.partitionEpoch) return;
     adoptCommitted(state, leader, response, effects);
     maybePropose(state, leader, effects);
     return advance(state, leader, effects);
@@ -197,7 +198,7 @@ export function adoptCommitted(
   if (!sameMembers(before.isr, isr) || !sameMembers(before.semiSyncMembers, semiSyncMembers))
     effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (isr.length < minIsr && state.rules.tellsBelowMinimum) {
+  if (isr.length < minIsr) {
     // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule B1.6).
     failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
   }

@@ -114,8 +114,7 @@ export function electionReportLimit(state: PartitionState): Offset | undefined {
 }
 
 /** The end of all records that were read or acknowledged, or may be without any follower. */
-function mustPreserveEnd({ watermark, rules }: PartitionState, leader: Leader): Offset {
-  if (!rules.givesWayWithAcknowledged) return watermark;
+function mustPreserveEnd({ watermark }: PartitionState, leader: Leader): Offset {
   return offset(Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd));
 }
 

@@ -22,11 +22,8 @@ export function onProduce(state: PartitionState, produce: Produce, effects: Effe
   const { verdict } = produce;
   if (role.kind !== 'leader') return reject(produce, 'NOT_LEADER', effects);
   role.nowMs = produce.nowMs;
-  if (verdict.kind === 'duplicate') {
-    const early = state.rules.deduplicatesFirst ? undefined : checkProduce(state, role, produce);
-    if (early !== undefined) return reject(produce, early, effects);
-    return awaitDuplicate(state, produce, verdict, effects);
-  }
+  // Deduplicate first: a rejection would report a batch in the log as not written (rule 6.9).
+  if (verdict.kind === 'duplicate') return awaitDuplicate(state, produce, verdict, effects);
   const code = checkProduce(state, role, produce);
   if (code !== undefined) return reject(produce, code, effects);
   append(state, role, produce, effects);
@@ -59,7 +56,7 @@ function append(state: PartitionState, leader: Leader, produce: Produce, effects
   const endOffset = offsetAfter(baseOffset, produce.count);
   // An epoch enters the history with its first record. The history thus stays a pure function of
   // the log, and no record exists without its epoch (rule B1.9).
-  if (state.rules.beginsEpoch && lastEpoch(log) !== leader.epoch) {
+  if (lastEpoch(log) !== leader.epoch) {
     log.history.push({ epoch: leader.epoch, startOffset: baseOffset });
   }
   log.end = endOffset;
@@ -87,9 +84,6 @@ function awaitDuplicate(
     const result = { kind: 'failed', code, outcome: 'maybe-written' } as const;
     effects.push({ kind: 'reply', token, result });
     return;
-  }
-  if (!state.rules.duplicatesWait) {
-    return acknowledge(state, { token, ...range, isDuplicate: true }, false, effects);
   }
   awaitAcks(state, produce, range, effects);
   completeWaiters(state, leader, effects);
@@ -167,14 +161,14 @@ function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: numbe
 }
 
 /** Levels that involve no follower depend on the lease (rule 6.7). */
-function lacksLease({ isLeaseHeld, rules }: PartitionState, acks: Acks): boolean {
-  return rules.needsLease && !isLeaseHeld && (acks === 'none' || acks === 'leader');
+function lacksLease({ isLeaseHeld }: PartitionState, acks: Acks): boolean {
+  return !isLeaseHeld && (acks === 'none' || acks === 'leader');
 }
 
 /** True while acks=all writes are rejected. */
 export function isBelowMinIsr(state: PartitionState, leader: Leader): boolean {
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  return state.rules.refusesBelowMinimum && leader.committed.isr.length < minIsr;
+  return leader.committed.isr.length < minIsr;
 }
 
 function reject(produce: Produce, code: ErrorCode, effects: Effect[]): void {

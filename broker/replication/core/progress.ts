@@ -73,8 +73,7 @@ export function onFollowerReported(
   const { role } = state;
   if (role.kind !== 'leader' || reported.leaderEpoch !== role.epoch) return;
   const progress = role.followers.get(reported.follower);
-  if (progress === undefined) return;
-  if (state.rules.countsAgreedStream && !isCurrentStream(progress, reported)) return;
+  if (progress === undefined || !isCurrentStream(progress, reported)) return;
   if (reported.logEnd > state.log.end) return; // It cannot describe this leader's log.
   if (reported.logEnd > progress.logEnd) {
     progress.logEnd = reported.logEnd;
@@ -83,7 +82,8 @@ export function onFollowerReported(
   progress.logStart = reported.logStart ?? Infinity;
   const { storedEnd } = reported;
   if (storedEnd === undefined || storedEnd > reported.logEnd) return;
-  if (storedEnd < role.epochStart && state.rules.countsFromEpochStart) return;
+  // Below the epoch start, the follower has not verified this epoch yet (rule 6.5).
+  if (storedEnd < role.epochStart) return;
   if (storedEnd <= (progress.storedEnd ?? -1)) return;
   progress.storedEnd = storedEnd;
   advance(state, role, effects);
@@ -155,9 +155,7 @@ function checkOpen(
   // The follower may have been assigned by a change that has not arrived here yet.
   if (replica === undefined) return 'UNKNOWN_LEADER_EPOCH';
   if (opened.brokerEpoch < replica.brokerEpoch) return 'STALE_BROKER_EPOCH';
-  return state.rules.refusesMovedAway && mayDeleteItsLog(role, opened)
-    ? 'UNKNOWN_LEADER_EPOCH'
-    : undefined;
+  return mayDeleteItsLog(role, opened) ? 'UNKNOWN_LEADER_EPOCH' : undefined;
 }
 
 /**
@@ -181,7 +179,7 @@ function buildOpenResponse(
     opened.lastEpoch === undefined && opened.logEnd > first && opened.base !== undefined;
   if (opened.logEnd < first || isInsideBatch) return { kind: 'reset', logStart: first };
   const agreement = compareTail(log, opened.lastEpoch, opened.logEnd);
-  if (agreement.kind === 'diverged' && state.rules.comparesHistory) {
+  if (agreement.kind === 'diverged') {
     const { epoch } = agreement.at;
     const endOffset =
       epoch === undefined ? (opened.base ?? agreement.at.endOffset) : agreement.at.endOffset;

@@ -132,7 +132,6 @@ function memberBrokerEpoch(
   leader: Leader,
   node: NodeId,
 ): IsrProposal['leaderBrokerEpoch'] {
-  if (!state.rules.namesIncarnation) return brokerEpoch(0);
   if (node === state.self) return state.brokerEpoch;
   const progress = leader.followers.get(node);
   if (progress !== undefined) return progress.brokerEpoch;

@@ -56,12 +56,10 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
     replacedAt(state, request.token);
   if (lost !== undefined) return { kind: 'position-lost', divergedAt: lost };
   if (request.offset < log.start) return { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' };
+  // Serving from behind the session token would hide what the client has already seen (rule 6.10).
   const isBehind = request.token !== undefined && request.token.offset > watermark;
-  if (isBehind && state.rules.awaitsToken) {
-    return { kind: 'wait', isBehind: true };
-  }
-  const upTo = state.rules.servesBelowWatermark ? watermark : log.end;
-  if (request.offset < upTo) return { kind: 'serve', from: request.offset, upTo };
+  if (isBehind) return { kind: 'wait', isBehind: true };
+  if (request.offset < watermark) return { kind: 'serve', from: request.offset, upTo: watermark };
   if (request.offset === watermark) return { kind: 'wait', isBehind: false };
   return request.offset > log.end && knowsEnd(state, request)
     ? { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' }
@@ -84,8 +82,7 @@ function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest):
 /** The offset for "latest", or undefined on a new leader that does not know it yet (rule B1.8). */
 export function latestOffset(state: PartitionState): Offset | undefined {
   const isStale = state.role.kind === 'leader' && !isWatermarkCurrent(state);
-  if (isStale && state.rules.awaitsOwnStart) return undefined;
-  return state.watermark;
+  return isStale ? undefined : state.watermark;
 }
 
 /**
@@ -103,8 +100,7 @@ export function isWatermarkCurrent({ role, watermark }: PartitionState): boolean
  * truncated. History above the high watermark may itself be truncated and proves nothing.
  */
 function divergedAt(state: PartitionState, position: Position | undefined): Offset | undefined {
-  if (position === undefined || position.epoch === 0 || !state.rules.checksHistory)
-    return undefined;
+  if (position === undefined || position.epoch === 0) return undefined;
   const { log, role, watermark } = state;
   const { history } = log;
   const hasLeader = role.kind === 'leader' || role.kind === 'follower';
@@ -129,8 +125,8 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
  * log. Only a token names its record's epoch exactly; other positions may name one not yet copied.
  */
 function replacedAt(state: PartitionState, token: Position | undefined): Offset | undefined {
-  const { log, watermark, rules } = state;
-  if (token === undefined || token.epoch === 0 || !rules.checksHistory) return undefined;
+  const { log, watermark } = state;
+  if (token === undefined || token.epoch === 0) return undefined;
   const isKept = token.offset > log.start && token.offset <= watermark;
   const isReplaced = isKept && !log.history.some(({ epoch }) => epoch === token.epoch);
   return isReplaced ? offset(token.offset - 1) : undefined;

@@ -28,8 +28,7 @@ export function onMetadata(
   effects: Effect[],
 ): void {
   const before = state.metadata;
-  const isOlder = before !== undefined && metadata.partitionEpoch < before.partitionEpoch;
-  if (isOlder && state.rules.ignoresOlder) return;
+  if (before !== undefined && metadata.partitionEpoch < before.partitionEpoch) return;
   state.metadata = metadata;
   if (state.isSuspect && hasRejoinedIsr(state.self, before, metadata)) state.isSuspect = false;
   const hasNewRole =
@@ -97,9 +96,8 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
   if (metadata.leader === undefined) return enterElection(state, epoch, effects);
   leaveRole(state, effects);
   if (metadata.leader !== state.self) return becomeFollower(state, metadata.leader, effects);
-  if (epoch > state.forfeitedEpoch || !state.rules.forfeitsEpoch) {
-    if (!state.log.isTruncating || !state.rules.leadsAfterCut)
-      return becomeLeader(state, metadata, effects);
+  if (epoch > state.forfeitedEpoch) {
+    if (!state.log.isTruncating) return becomeLeader(state, metadata, effects);
     // The files still hold the truncated records. Leading now would send them to followers and
     // start the epoch after them (rule B2.8).
     state.role = { kind: 'electing', epoch };
@@ -113,12 +111,11 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
 }
 
 function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
-  const keepsReporting = state.role.kind === 'follower' && !state.rules.promiseFencesReports;
-  if (state.rules.promiseStops && !keepsReporting) {
-    const limit = electionReportLimit(state);
-    leaveRole(state, effects);
-    state.role = { kind: 'electing', epoch, electionReportLimit: limit };
-  }
+  const limit = electionReportLimit(state);
+  // Stop appending, acknowledging and reporting under the old epoch first. Otherwise a record could
+  // be acknowledged that the election report does not cover (rule 6.5).
+  leaveRole(state, effects);
+  state.role = { kind: 'electing', epoch, electionReportLimit: limit };
   sendElectionReport(state, epoch, effects);
   effects.push({
     kind: 'event',
@@ -136,7 +133,8 @@ function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: 
     kind: 'election-report',
     leaderEpoch: epoch,
     brokerEpoch: state.brokerEpoch,
-    verifiedEpoch: state.rules.answersVerifiedEpoch ? state.verifiedEpoch : lastStoredEpoch(state),
+    // The epoch of the last stored record would be unsafe here; see `verified-epoch.ts`.
+    verifiedEpoch: state.verifiedEpoch,
     storedEnd: reportedEnd(state),
     isSuspect: state.isSuspect,
   });
@@ -145,10 +143,4 @@ function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: 
 function reportedEnd({ role, log }: PartitionState): Offset {
   const limit = role.kind === 'electing' ? role.electionReportLimit : undefined;
   return limit !== undefined && limit < log.stored ? limit : log.stored;
-}
-
-/** The epoch of the last stored record. Unsafe for elections; see `verified-epoch.ts`. */
-function lastStoredEpoch(state: PartitionState): LeaderEpoch {
-  const last = state.log.history.findLast((entry) => entry.startOffset < state.log.stored);
-  return last?.epoch ?? state.verifiedEpoch;
 }

@@ -23,16 +23,13 @@ export function semiSyncEnd(state: PartitionState, leader: Leader): Offset {
   const k = requiredReplicas(state, leader);
   const own = countedEnd(state, leader, state.self);
   if (own === undefined || k === 0) return offset(0);
-  if (pending?.mayClose === true && state.rules.holdsWhileClosing) return offset(0);
-  const counted = state.rules.countsCommittedIsr
-    ? committed.isr
-    : (pending?.maximalIsr ?? committed.isr);
+  if (pending?.mayClose === true) return offset(0);
   // Find the k-th highest stored end. An ISR is small, so counting beats sorting a copy.
   let best = offset(0);
-  for (const candidate of counted) {
+  for (const candidate of committed.isr) {
     const end = memberEnd(state, leader, candidate);
     if (end === undefined || end <= best || end > own) continue;
-    if (countHolders(state, leader, counted, end) >= k) best = end;
+    if (countHolders(state, leader, end) >= k) best = end;
   }
   return best;
 }
@@ -59,8 +56,7 @@ export function nextSemiSyncChange(
   const configured = state.metadata?.settings.semiSyncReplicas ?? 0;
   const members = committed.semiSyncMembers;
   if (members.length === 0) {
-    const isRequested =
-      waiting.semiSync.length > 0 && configured > 0 && state.rules.needsSemiSyncSet;
+    const isRequested = waiting.semiSync.length > 0 && configured > 0;
     return isRequested ? 'open' : undefined;
   }
   const isUnused = configured === 0 || leader.servedMs - semiSync.usedMs > maxIdleMs;
@@ -104,7 +100,6 @@ function isHeldWithoutSet(state: PartitionState, leader: Leader, end: Offset): b
  * never be reachable again, because its replicas were reassigned away or have died.
  */
 function canSettle(state: PartitionState, leader: Leader, needed: number): boolean {
-  if (!state.rules.settlesWhenStored) return true;
   return countIsrHolders(state, leader, leader.semiSync.acknowledgedEnd) >= needed;
 }
 
@@ -117,14 +112,9 @@ function countIsrHolders(state: PartitionState, leader: Leader, end: Offset): nu
   return holders;
 }
 
-function countHolders(
-  state: PartitionState,
-  leader: Leader,
-  nodes: readonly NodeId[],
-  end: Offset,
-): number {
+function countHolders(state: PartitionState, leader: Leader, end: Offset): number {
   let holders = 0;
-  for (const node of nodes) {
+  for (const node of leader.committed.isr) {
     const stored = memberEnd(state, leader, node);
     if (stored !== undefined && stored >= end) holders++;
   }
@@ -135,8 +125,7 @@ function countHolders(
 function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset | undefined {
   const { committed, pending } = leader;
   if (pending?.removed.includes(node) === true) return undefined;
-  const mustBeMember = state.rules.needsSemiSyncSet && state.rules.countsCommittedIsr;
-  if (mustBeMember && !committed.semiSyncMembers.includes(node)) return undefined;
+  if (!committed.semiSyncMembers.includes(node)) return undefined;
   return countedEnd(state, leader, node);
 }
 

@@ -29,7 +29,6 @@ import {
 import { onProduce } from './produce.ts';
 import { onFollowerClosed, onFollowerOpened, onFollowerReported } from './progress.ts';
 import { onMetadata, onReportRequested, onStop } from './roles.ts';
-import { everyRule, type Rules } from './rules.ts';
 import type { PartitionState } from './state.ts';
 
 /** A replica's initial state, recovered from disk or empty. */
@@ -52,7 +51,6 @@ export interface PartitionStart {
   readonly isLeaseHeld: boolean;
   /** The highest stream number that this process may have used for the partition. Defaults to 0. */
   readonly streams?: number;
-  readonly rules?: Rules;
 }
 
 /** Creates a replica that has applied no metadata yet. */
@@ -80,7 +78,6 @@ export function createPartition(start: PartitionStart): PartitionState {
     streams: start.streams ?? 0,
     isLeaseHeld: start.isLeaseHeld,
     role: { kind: 'none' },
-    rules: start.rules ?? everyRule,
   };
 }
 

@@ -20,7 +20,6 @@ import type { EpochStart } from '../../storage/core/epoch-history.ts';
 import type { IsrProposal } from './effects.ts';
 import type { RequestToken } from './inputs.ts';
 import type { PartitionMetadata } from './metadata.ts';
-import type { Rules } from './rules.ts';
 
 export interface PartitionState {
   readonly self: NodeId;
@@ -46,7 +45,6 @@ export interface PartitionState {
   /** Whether acks=none and acks=leader writes may be accepted (rule 6.7). */
   isLeaseHeld: boolean;
   role: Role;
-  readonly rules: Rules;
 }
 
 /** The state machine's view of the log, which runs ahead of the files. */

@@ -18,10 +18,9 @@ import type { Leader, PartitionState } from './state.ts';
 export function advanceWatermark(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { committed, pending } = leader;
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (state.rules.needsMinInsync && committed.isr.length < minIsr) return;
-  const waitedFor = state.rules.waitsForMaximalIsr ? pending?.maximalIsr : undefined;
+  if (committed.isr.length < minIsr) return;
   let lowest: Offset | undefined;
-  for (const node of waitedFor ?? committed.isr) {
+  for (const node of pending?.maximalIsr ?? committed.isr) {
     const end = countedEnd(state, leader, node);
     if (end === undefined) return; // No report in this epoch, so its log is unknown.
     if (lowest === undefined || end < lowest) lowest = end;
@@ -35,8 +34,7 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
 /** Raises the high watermark, capped at the log end offset. A lower value is stale and ignored. */
 export function raiseWatermark(state: PartitionState, target: Offset, effects: Effect[]): void {
   const reached = target < state.log.end ? target : state.log.end;
-  if (reached === state.watermark) return;
-  if (reached < state.watermark && state.rules.raisesWatermark) return;
+  if (reached <= state.watermark) return;
   state.watermark = reached;
   effects.push({ kind: 'watermark', offset: reached });
 }
@@ -52,5 +50,5 @@ export function countedEnd(
 ): Offset | undefined {
   if (node !== state.self) return leader.followers.get(node)?.storedEnd;
   const isVerified = state.verifiedEpoch >= leader.epoch;
-  return isVerified || !state.rules.countsFromEpochStart ? state.log.stored : undefined;
+  return isVerified ? state.log.stored : undefined;
 }

@@ -220,7 +220,7 @@ class Compaction {
   }
 
   async #plan(segments: SegmentSet, mayDropTombstones: boolean): Promise<PassPlan | undefined> {
-    const { fs, rules } = this.#context;
+    const { fs } = this.#context;
     const log = this.#log;
     const { compaction, segmentBytes, retentionMs } = log.config;
     const sealed = segments.sealed();
@@ -237,9 +237,7 @@ class Compaction {
       { ...compaction, segmentBytes },
       {
         segments: described,
-        highWatermark: rules.compactsBelowWatermark
-          ? Math.min(log.highWatermark, this.#highWatermark)
-          : log.logEndOffset,
+        highWatermark: Math.min(log.highWatermark, this.#highWatermark),
         flushedTo: log.recoveryPoint.segmentBase,
         cleanedTo,
         nextHorizonMs,

@@ -19,7 +19,6 @@ import {
   packProducers,
   type RememberedBatch,
 } from './packed-producers.ts';
-import { everyRule, type LogRules } from './rules.ts';
 
 /** Sequence numbers wrap from 2^31 - 1 to 0. */
 const sequenceModulus = 2 ** 31;
@@ -62,7 +61,6 @@ export type SequenceVerdict =
 export interface ProducerStateSettings {
   readonly expiryMs: number;
   readonly maxProducers: number;
-  readonly rules?: LogRules;
 }
 
 const append: SequenceVerdict = { kind: 'append' };
@@ -70,7 +68,6 @@ const append: SequenceVerdict = { kind: 'append' };
 /** Owned by one log, and rebuilt after a crash from a snapshot plus the later batches. */
 export class ProducerState {
   readonly #settings: ProducerStateSettings;
-  readonly #rules: LogRules;
   /** Each producer is in exactly one of these two. Packed ones wrote before all recent ones. */
   #packed: PackedProducerTable;
   readonly #recent = new Map<number, KnownProducer>();
@@ -80,7 +77,6 @@ export class ProducerState {
 
   constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
     this.#settings = settings;
-    this.#rules = settings.rules ?? everyRule;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
     this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
   }
@@ -89,17 +85,12 @@ export class ProducerState {
   check(batch: ProducerBatch): SequenceVerdict {
     if (batch.producerId < 0) return append;
     const entry = this.#findUnexpired(batch.producerId);
-    if (entry === undefined) {
-      const isFirst = batch.baseSequence === 0 || !this.#rules.knowsProducers;
-      return isFirst ? append : reject('UNKNOWN_PRODUCER');
-    }
-    const isFenced = batch.producerEpoch < entry.epoch;
-    if (isFenced) return this.#rules.fencesProducers ? reject('PRODUCER_FENCED') : append;
+    if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
+    if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
     if (batch.producerEpoch > entry.epoch) {
       return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
     }
-    const verdict = checkSequence(entry.batches(), batch);
-    return verdict.kind === 'reject' && !this.#rules.refusesGaps ? append : verdict;
+    return checkSequence(entry.batches(), batch);
   }
 
   /**
@@ -110,8 +101,7 @@ export class ProducerState {
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
     if (batch.producerId < 0) return;
     const before = this.#find(batch.producerId);
-    const isSame =
-      before !== undefined && continuesSequence(before, batch) && this.#rules.remembersFive;
+    const isSame = before !== undefined && continuesSequence(before, batch);
     const producer = isSame ? before : new KnownProducer(batch.producerId, batch.producerEpoch);
     producer.lastTimestamp = Math.max(this.#largestTimestamp, appendTimeMs);
     producer.remember({

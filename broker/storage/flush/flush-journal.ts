@@ -19,7 +19,6 @@ import {
   FileSystemError,
   writeAll,
 } from '../../../proto/runtime/file-system.ts';
-import type { LogRules } from '../core/rules.ts';
 import type { DiskSpace } from '../disk-space.ts';
 import type { LogStore } from '../log-store.ts';
 import { LogChanges } from '../log-store.ts';
@@ -55,7 +54,6 @@ export interface FlushJournalOptions {
   readonly path: string;
   readonly fileBytes: number;
   readonly maxFiles: number;
-  readonly rules: LogRules;
   readonly store: LogStore;
   onFatal(error: unknown): void;
 }
@@ -136,7 +134,7 @@ export class FlushJournal {
     const position = this.#position;
     this.#position += needed;
 
-    const { fs, path, rules, space } = this.#options;
+    const { fs, path, space } = this.#options;
     space.use(Math.max(0, this.#position - file.bytes));
     this.#scratch ??= Buffer.allocUnsafeSlow(scratchBytes);
     try {
@@ -148,7 +146,7 @@ export class FlushJournal {
       return false;
     }
     file.bytes = Math.max(file.bytes, position + needed);
-    if (rules.flushesJournal) await file.handle.sync();
+    await file.handle.sync();
     if (!file.isEntrySynced) {
       await fs.syncDirectory(path);
       file.isEntrySynced = true;
@@ -196,8 +194,7 @@ export class FlushJournal {
     this.#inBackground(() => this.#freeIfHalfFull());
     // Raise the floor first, or a partly overwritten file would look like the loss of needed
     // blocks.
-    const { rules, store } = this.#options;
-    if (rules.raisesFloor) await store.commit(new LogChanges().journalFloor(this.#oldestNeeded()));
+    await this.#options.store.commit(new LogChanges().journalFloor(this.#oldestNeeded()));
   }
 
   /**
@@ -209,7 +206,7 @@ export class FlushJournal {
     this.#position = this.#options.fileBytes;
     this.#inBackground(async () => {
       const used = this.#files.filter((file) => file.firstSequence !== undefined);
-      await freeFiles(used, this.#options.rules);
+      await freeFiles(used);
       this.#isSuspended = false;
     });
   }
@@ -218,8 +215,7 @@ export class FlushJournal {
   async #freeIfHalfFull(): Promise<void> {
     const current = this.#file(this.#current);
     const full = this.#files.filter((file) => file !== current && file.firstSequence !== undefined);
-    if (full.length >= Math.floor(this.#files.length / 2))
-      await freeFiles(full, this.#options.rules);
+    if (full.length >= Math.floor(this.#files.length / 2)) await freeFiles(full);
   }
 
   #inBackground(work: () => Promise<void>): void {
@@ -238,9 +234,9 @@ export class FlushJournal {
 }
 
 /** Flushes the logs that have data in these files, then marks the files as free. */
-async function freeFiles(files: readonly JournalFile[], rules: LogRules): Promise<void> {
+async function freeFiles(files: readonly JournalFile[]): Promise<void> {
   const logs = new Set(files.flatMap((file) => [...file.logs]));
-  const newestFirst = rules.freesFlushed ? [...logs].reverse() : [];
+  const newestFirst = [...logs].reverse();
   await forEachConcurrent(newestFirst, maxConcurrentFlushes, (log) => log.flushStored());
   for (const file of files) {
     file.logs = new Set();

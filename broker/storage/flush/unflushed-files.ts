@@ -92,7 +92,8 @@ export class UnflushedFiles {
       try {
         await this.#context.watchdog.watch(this.#flushOnce());
       } catch (error) {
-        if (!this.#context.rules.flushesOnce) return this.#flushOnce();
+        // Never retry: the kernel may have dropped the dirty pages, so a second flush could succeed
+        // without writing them (rule B5.2).
         this.#context.onFatal(error);
         throw error;
       }
@@ -124,9 +125,9 @@ export class UnflushedFiles {
     this.#hasNewFile = flushed.some(({ bytes }) => bytes === 0);
     this.#isNewFolder = false;
 
-    const { rules } = this.#context;
-    if (rules.flushesFiles) for (const { segment } of flushed) await segment.sync();
-    if (hadNewFile && rules.flushesNames) await this.#context.fs.syncDirectory(this.#folder);
+    for (const { segment } of flushed) await segment.sync();
+    // A new file survives a crash only once its directory entry does (rule B5.1).
+    if (hadNewFile) await this.#context.fs.syncDirectory(this.#folder);
     if (hadNewFolder) await this.#context.folders.flush();
 
     for (const { segment, bytes } of flushed) {

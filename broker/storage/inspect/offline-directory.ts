@@ -8,7 +8,6 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { readCheckedFile } from '../checked-file.ts';
-import { everyRule } from '../core/rules.ts';
 import { type DirectoryIdentity, readIdentity } from '../data-directory.ts';
 import { IoWatchdog } from '../flush/io-watchdog.ts';
 import { type LogKey, logName, parseLogName } from '../log-key.ts';
@@ -64,7 +63,7 @@ export async function withOfflineDirectory<Result>(
   try {
     const redo =
       cleanShutdown === undefined
-        ? await redoDirectoryJournal(path, store, { fs: files, handles, rules: everyRule })
+        ? await redoDirectoryJournal(path, store, { fs: files, handles })
         : undefined;
     return await inspect({ fs: files, path, identity, handles, store, indexes, redo });
   } finally {

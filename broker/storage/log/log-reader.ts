@@ -13,7 +13,6 @@ import {
 } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
 import type { EpochHistory } from '../core/epoch-history.ts';
-import type { LogRules } from '../core/rules.ts';
 import { indexIntervalBytes } from '../core/sparse-index.ts';
 import type { LogContext } from '../log-context.ts';
 import type { LogPosition } from '../log-metadata.ts';
@@ -53,7 +52,7 @@ export interface LogRead {
 const maxCachedPositions = 16;
 const minReadAheadBytes = 256 * 1024;
 
-type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'rules'>;
+type ReaderContext = Pick<LogContext, 'handles' | 'buffers'>;
 
 /** A live view of a log's epoch history, and of the truncations that can change it. */
 export interface EpochSource {
@@ -129,7 +128,7 @@ export class LogReader {
     };
     const reading = this.#readAhead.take(start);
     let prefetched = reading === undefined ? undefined : await reading;
-    const { handles, rules } = this.#context;
+    const { handles } = this.#context;
     const lease = await handles.lease(segment.path, 'write');
     try {
       for (;;) {
@@ -146,7 +145,6 @@ export class LogReader {
           start,
           request,
           segment,
-          rules,
           epochs: this.#epochsSince(generation),
           onEnd,
         };
@@ -257,7 +255,6 @@ interface BatchSearch {
   readonly start: LogPosition;
   readonly request: ReadRequest;
   readonly segment: Segment;
-  readonly rules: LogRules;
   /** Used to verify each batch's leader epoch, which its checksum does not cover. */
   readonly epochs: EpochHistory;
   /** Called with the end of the selected batches, before their checksums are verified. */
@@ -272,7 +269,7 @@ type Selection =
 
 /** Selects and verifies the requested batches within the first `end` bytes of a chunk. */
 function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selection {
-  const { start, request, segment, rules } = search;
+  const { start, request, segment } = search;
   let nextOffset = start.offset;
   let epoch = -1;
   let at = 0;
@@ -294,11 +291,7 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
     if (isRequested && isNext && header.lastOffset >= request.upTo) break;
     if (from !== undefined && at + header.byteLength - from > request.maxBytes) break;
     // Checksums are verified later, and only for the batches that are returned.
-    const reason = checkBatch(chunk, header, {
-      nextOffset: rules.checksPlace ? nextOffset : undefined,
-      epoch,
-      checkCrc: false,
-    });
+    const reason = checkBatch(chunk, header, { nextOffset, epoch, checkCrc: false });
     if (reason !== undefined) {
       verifyBatches(chunk, selected, search);
       throw corruptionError(segment, start.position + at, reason);
@@ -321,8 +314,8 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
 
 /** Verifies checksums and epochs. Runs before a later error is thrown, so the first one wins. */
 function verifyBatches(chunk: Buffer, selected: readonly BatchHeader[], search: BatchSearch): void {
-  const { segment, start, rules, epochs } = search;
-  for (const header of rules.checksReads ? selected : []) {
+  const { segment, start, epochs } = search;
+  for (const header of selected) {
     const reason = crcMatches(chunk, header) ? checkEpoch(header, epochs) : 'checksum mismatch';
     if (reason !== undefined) throw corruptionError(segment, start.position + header.at, reason);
   }

@@ -380,7 +380,7 @@ export class LogWriter implements FlushTarget {
     // only copy of the batches.
     if (isAcknowledged && !shouldRetry) this.#context.onFatal(error);
     try {
-      await active?.discardPartialWrite(this.#context);
+      await active?.discardPartialWrite();
       if (shouldRetry) this.#retryLater(error);
       else if (!isAcknowledged) this.#hooks.onFailure(error, this.#writtenEnd);
     } catch (truncateError) {

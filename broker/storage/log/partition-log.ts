@@ -303,8 +303,8 @@ export class PartitionLog {
     if (this.#context.fatalError() !== undefined) return 'STORAGE_ERROR';
     if (this.#isClosed) return 'CLOSED';
     if (this.#loadProducers() === undefined || !this.hasCapacityFor(bytes)) return 'OVERLOADED';
-    const { space, rules } = this.#context;
-    if (space.hasSpace(bytes) || !rules.keepsReserve) return undefined;
+    const { space } = this.#context;
+    if (space.hasSpace(bytes)) return undefined;
     space.onAppendRejected(bytes);
     return 'DISK_FULL';
   }
@@ -512,7 +512,7 @@ export class PartitionLog {
   }
 
   async #truncate(to: Offset, keepCopy: boolean): Promise<Offset> {
-    const { handles, indexes, store, rules } = this.#context;
+    const { handles, indexes, store } = this.#context;
     const target = offset(Math.max(this.logStartOffset, lower(to, this.#logEndOffset)));
     const segments = await this.#files.loadForTruncation(target);
     await this.#writer.flushFiles();
@@ -523,10 +523,10 @@ export class PartitionLog {
       await this.#context.tailQuarantine?.keep(this.key, this.folder, end);
     await this.#prepareTruncation();
 
-    if (rules.cutsEpochs) this.#setEpochs(truncateEpochs(this.epochs, end.offset));
+    this.#setEpochs(truncateEpochs(this.epochs, end.offset));
     this.#metadata.logStartOffset = lower(this.logStartOffset, end.offset);
     const changes = new LogChanges();
-    if (rules.cutsSnapshots) changes.truncateProducers(this.key, end.offset);
+    changes.truncateProducers(this.key, end.offset);
     store.truncateCleanerCheckpoint(changes, this.key, end.offset);
     // Segments below the log start offset are still in `segments`. The next load removes them.
     await this.#commitTruncation({ removeTo: offset(0), end }, changes);
@@ -536,8 +536,7 @@ export class PartitionLog {
     await indexes.remove(this.key, end.segmentBase);
     // Memory must follow the files even if the replay fails. The next use of the producer state
     // retries it and reports the error.
-    if (rules.cutsProducers)
-      this.#producers = await this.#replayProducers(segments, end.offset).catch(() => undefined);
+    this.#producers = await this.#replayProducers(segments, end.offset).catch(() => undefined);
     this.#resumeAt(end.offset);
     return end.offset;
   }
@@ -581,7 +580,7 @@ export class PartitionLog {
    * interrupted truncation, which is safe to repeat as nothing is appended meanwhile (rule B2.8).
    */
   async #commitTruncation(bounds: LogBounds, changes: LogChanges): Promise<void> {
-    const { fs, handles, journal, rules } = this.#context;
+    const { fs, handles, journal } = this.#context;
     const metadata = this.#metadata;
     this.#verifiedEnd = offset(0);
     this.#recoveredEnd = lower(this.#recoveredEnd, bounds.end.offset);
@@ -589,15 +588,15 @@ export class PartitionLog {
     metadata.oldestTimestamp = -1; // It may have come from a truncated batch.
     metadata.highWatermark = lower(metadata.highWatermark, bounds.end.offset);
     metadata.journalFence = journal.nextSequence;
-    metadata.isTruncating = rules.decidesCutFirst;
-    if (metadata.isTruncating) await this.saveMetadata(changes);
+    metadata.isTruncating = true;
+    await this.saveMetadata(changes);
     await trimFiles({ fs, handles, folder: this.folder }, bounds).catch((error: unknown) => {
       // Fatal even on a full disk: the next startup would truncate anything stored from now on.
       this.#context.onFatal(error);
       throw error;
     });
     metadata.isTruncating = false;
-    await this.saveMetadata(rules.decidesCutFirst ? new LogChanges() : changes);
+    await this.saveMetadata(new LogChanges());
   }
 
   /** Resets the in-memory state to match files that end, fully flushed, at `end`. */
@@ -689,13 +688,13 @@ export class PartitionLog {
   /** Deletes expired segments below the high watermark and returns the log start offset. */
   applyRetention(): Promise<Offset> {
     return this.runOperation(async () => {
-      const { fs, rules } = this.#context;
+      const { fs } = this.#context;
       const nowMs = this.#context.expiryTime();
       const config = this.#config;
       const segments = await this.#loadForRead();
       const start = retentionStart(config, {
         segments: await describeForRetention(fs, segments, config.retentionMs, nowMs),
-        highWatermark: rules.deletesBelowWatermark ? this.highWatermark : this.#logEndOffset,
+        highWatermark: this.highWatermark,
         logStartOffset: this.logStartOffset,
         nowMs,
       });
@@ -718,7 +717,7 @@ export class PartitionLog {
 
   async #deleteBelow(to: Offset): Promise<Offset> {
     const { highWatermark } = this;
-    if (to > highWatermark && this.#context.rules.deletesBelowWatermark) {
+    if (to > highWatermark) {
       const message = `cannot delete records up to offset ${to}, above the high watermark ${highWatermark}`;
       throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { to, highWatermark } });
     }
@@ -786,9 +785,8 @@ export class PartitionLog {
    * between `end` and the high watermark, where ordinary truncation cannot invalidate it.
    */
   async #snapshotProducersBelow(segments: SegmentSet, end: number): Promise<LogChanges> {
-    const { store, rules } = this.#context;
+    const { store } = this.#context;
     const changes = new LogChanges();
-    if (!rules.keepsProducers) return changes;
     if (store.latestSnapshotEnd(this.key, this.highWatermark) >= end) return changes;
     const producers = await this.#replayProducers(segments, end);
     return changes.producers(this.key, producers.snapshot(end), 0);
@@ -885,7 +883,7 @@ export class PartitionLog {
   }
 
   async #checkpoint(mode: CheckpointMode, flushLimit?: Semaphore): Promise<void> {
-    const { store, rules } = this.#context;
+    const { store } = this.#context;
     if (this.#context.fatalError() !== undefined || this.#isAbandoned) return;
     const hasChanged = this.#hasChanged;
     this.#hasChanged = false;
@@ -911,7 +909,7 @@ export class PartitionLog {
     // start.
     const recoveryPoint = segments.end;
     const flush = (): Promise<void> => this.#writer.flushInPlace();
-    if (rules.flushesBelowPoint) await (flushLimit?.run(flush) ?? flush());
+    await (flushLimit?.run(flush) ?? flush());
     this.#metadata.recoveryPoint = recoveryPoint;
     this.#updateSizeAndAge(segments);
 
@@ -930,7 +928,7 @@ export class PartitionLog {
     await this.saveMetadata(changes.markIdle(this.key));
     this.#activeFlag = undefined;
     // The journal is redone only for active logs, so the writer must set the flag again first.
-    if (this.#context.rules.journalsMarked) this.#writer.detach();
+    this.#writer.detach();
     // An append may have arrived during the commit.
     if (this.#logEndOffset === this.recoveryPoint.offset) this.#unload();
   }

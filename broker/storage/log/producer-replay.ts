@@ -36,7 +36,7 @@ export async function replayProducers(
   const snapshot = latest !== undefined && latest.endOffset >= oldest ? latest : undefined;
   const state = new ProducerState(producerSettings(context, request.config), snapshot);
   const from = snapshot?.endOffset ?? oldest;
-  if (from >= end || !context.rules.replaysProducers) return state;
+  if (from >= end) return state;
 
   const nowMs = context.clock.wall();
   const start = await findPosition(context.handles, segments, offset(from), !failIfUnreadable);
@@ -65,6 +65,5 @@ export function producerSettings(context: LogContext, config: LogConfig): Produc
   return {
     expiryMs: config.producerExpiryMs,
     maxProducers: context.limits.maxProducersPerLog,
-    rules: context.rules,
   };
 }

@@ -14,7 +14,6 @@ import {
   FileSystemError,
   writeAll,
 } from '../../../proto/runtime/file-system.ts';
-import type { LogRules } from '../core/rules.ts';
 import {
   type BlockHeader,
   blockAlignment,
@@ -37,7 +36,6 @@ export interface RedoOptions {
   readonly handles: HandlePool;
   readonly journalPath: string;
   readonly logsPath: string;
-  readonly rules: LogRules;
   /** Blocks below this sequence are obsolete. */
   readonly floor: number;
   /** The expected number of journal files. A missing one may have held stored records. */
@@ -70,7 +68,7 @@ interface Run {
 export function redoDirectoryJournal(
   path: string,
   store: LogStore,
-  files: Pick<RedoOptions, 'fs' | 'handles' | 'rules'>,
+  files: Pick<RedoOptions, 'fs' | 'handles'>,
 ): Promise<RedoResult> {
   const active = new Map<string, LogMetadata>();
   for (const key of store.activeKeys()) {
@@ -116,9 +114,8 @@ export async function redoJournal(options: RedoOptions): Promise<RedoResult> {
     const storedTo = await redoRuns(options, runs);
     // An unreadable sector may have held stored records.
     const isDamaged = hasLostBlocks || unreadable.size > 0;
-    const skipped = isDamaged
-      ? sequencesSkippedAfterDamage
-      : Number(options.rules.skipsTornSequence);
+    // The block after the last valid one may be torn, so its sequence is never reused (rule B5.5).
+    const skipped = isDamaged ? sequencesSkippedAfterDamage : 1;
     return {
       nextSequence: last + 1 + skipped,
       storedTo,
@@ -176,7 +173,8 @@ async function redoRuns(
       const name = logName(entry.key);
       const metadata = options.active.get(name);
       if (metadata === undefined || isFlushed(entry, metadata.recoveryPoint)) continue;
-      if (header.sequence < metadata.journalFence && options.rules.keepsFences) continue;
+      // Blocks below the fence predate a truncation, or belong to an earlier log of the same name.
+      if (header.sequence < metadata.journalFence) continue;
       writer.add(`${options.logsPath}/${name}`, entry);
       storedTo.set(name, {
         segmentBase: entry.segmentBase,

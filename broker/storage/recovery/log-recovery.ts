@@ -59,7 +59,7 @@ export async function recoverLog(
   const known =
     stored === 'damaged' ? newLogMetadata(files[0]?.baseOffset ?? offset(0), 'ack', 0) : stored;
 
-  if (known.isTruncating && !input.hadMissingFiles && context.rules.finishesCut) {
+  if (known.isTruncating && !input.hadMissingFiles) {
     // Finish the truncation that was committed before the crash.
     const removeTo = context.store.removableTo(key, known.logStartOffset, known.highWatermark);
     const remaining = await trimFiles(logFolder, { removeTo, end: known.recoveryPoint }, files);
@@ -71,8 +71,8 @@ export async function recoverLog(
     stored !== 'damaged' && !input.hadMissingFiles && reachesRecoveryPoint(files, known);
   const from = isReachable ? known : rewindToOldestFile(known, files);
   const tail = await scan(context, from, files, known);
-  const lostVerified =
-    context.rules.checksVerifiedEnd && tail.end.offset < (known.verifiedEnd ?? 0);
+  // A log that ends below the offset at which its epoch was verified has lost records (rule 6.6).
+  const lostVerified = tail.end.offset < (known.verifiedEnd ?? 0);
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
@@ -123,15 +123,13 @@ async function scan(
       to: file.bytes,
       nextOffset: end.offset,
       epoch: end.offset === 0 ? -1 : (epochAt(epochs, offset(end.offset - 1)) ?? -1),
-      checkCrc: context.rules.recoversFromPoint || file === files.at(-1),
+      checkCrc: true,
       stopAtUnreadable: true,
     };
     scanned.push(file);
     const lease = await context.handles.lease(file.path, 'write');
     try {
-      const flushedTo = context.rules.rewritesRecovered
-        ? bytesBelow(file, known.recoveryPoint)
-        : file.bytes;
+      const flushedTo = bytesBelow(file, known.recoveryPoint);
       const reader = new RewritingReader(lease.handle, flushedTo);
       const result = await scanSegment(reader, range, ({ header }) => {
         epochs = addEpoch(epochs, header.leaderEpoch, header.baseOffset);
@@ -189,14 +187,13 @@ async function commitRecovery(
       : known.damage;
   // Corrupt metadata is evidence of damage in itself, and a replacement would lack a journal fence.
   const isMetadataIntact = context.store.metadata(key) !== 'damaged';
-  if (verdict === 'damaged' && isMetadataIntact && context.rules.marksDamageFirst) {
+  if (verdict === 'damaged' && isMetadataIntact) {
     // Truncation destroys the evidence, so record the damage first in case of another crash.
     const marked = new LogChanges().metadata(key, { ...known, damage });
     await context.store.commit(marked.markActive(key));
   }
-  for (const file of tail.scanned) {
-    if (context.rules.flushesRecovered) await syncFile(context, file);
-  }
+  // The scanned bytes may exist only in the page cache. Flush them before they count as stored.
+  for (const file of tail.scanned) await syncFile(context, file);
   const logStartOffset =
     tail.end.offset < known.logStartOffset ? tail.end.offset : known.logStartOffset;
   const highWatermark =

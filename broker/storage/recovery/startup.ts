@@ -51,7 +51,7 @@ export async function startStorage(options: StorageOptions): Promise<StartedStor
 async function start(options: StorageOptions, base: BaseContext): Promise<StartedStorage> {
   const { directory, logger } = options;
   const { fs, path } = directory;
-  const { store, handles, rules } = base;
+  const { store, handles } = base;
   const wasClean = directory.cleanShutdown !== undefined;
   await fs.makeDirectory(`${path}/logs`);
   await fs.makeDirectory(`${path}/journal`);
@@ -71,7 +71,7 @@ async function start(options: StorageOptions, base: BaseContext): Promise<Starte
         isDamaged: false,
         unreadablePaths: [],
       }
-    : await redoDirectoryJournal(path, store, { fs, handles, rules });
+    : await redoDirectoryJournal(path, store, { fs, handles });
   const context = await createLogContext(options, base, redo.nextSequence);
   await finishRemovals(context);
   const recovered = await recoverLogs(context, redo, [...missing, ...short]);

@@ -64,7 +64,7 @@ export async function classifyLogEnd(
     if (isLast) fileBytes = file.bytes;
     else fileBytes += file.bytes;
     const from = isLast ? tail.end.position : 0;
-    if (hasLaterBatch || !context.rules.tellsDamage) continue;
+    if (hasLaterBatch) continue;
     hasLaterBatch = await mayContainValidBatch(context, file, { from, above: tail.end.offset });
   }
   if (hasLaterBatch) return 'damaged';

@@ -8,7 +8,6 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../proto/runtime/file-system.ts';
-import type { LogRules } from '../core/rules.ts';
 import type { SparseIndex } from '../core/sparse-index.ts';
 import type { IoWatchdog } from '../flush/io-watchdog.ts';
 import type { LogPosition } from '../log-metadata.ts';
@@ -40,7 +39,6 @@ export interface LogBatch {
 interface WriteContext {
   readonly watchdog: IoWatchdog;
   readonly clock: Clock;
-  readonly rules: LogRules;
 }
 
 /** The batches of a single write. */
@@ -110,16 +108,13 @@ export class ActiveSegment {
   }
 
   /** Appends a group. After a failure, the caller must call `discardPartialWrite`. */
-  async write(group: WriteGroup, { watchdog, clock, rules }: WriteContext): Promise<void> {
+  async write(group: WriteGroup, { watchdog, clock }: WriteContext): Promise<void> {
     this.#isWriting = true;
     const operation = watchdog.begin();
     try {
       this.#lease ??= await this.#handles.lease(this.path, 'create');
       this.#firstWriteMs ??= clock.now();
-      const { handle } = this.#lease;
-      const writing = rules.finishesWrites
-        ? writeAll(handle, group.buffers, this.#bytes, group.bytes)
-        : handle.write(group.buffers, this.#bytes);
+      const writing = writeAll(this.#lease.handle, group.buffers, this.#bytes, group.bytes);
       // Index while the disk is busy. Doing it afterwards would delay the next write.
       this.#addToIndex(group);
       await writing;
@@ -148,9 +143,9 @@ export class ActiveSegment {
   }
 
   /** Truncates the file to its last whole batch (rule B5.3). */
-  async discardPartialWrite({ rules }: WriteContext): Promise<void> {
+  async discardPartialWrite(): Promise<void> {
     // Without a lease the file was never opened, so nothing was written.
-    if (rules.cutsBack) await this.#lease?.handle.truncate(this.#bytes);
+    await this.#lease?.handle.truncate(this.#bytes);
   }
 
   async sync(): Promise<void> {

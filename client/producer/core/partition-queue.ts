@@ -17,7 +17,6 @@ import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
 import { type BatchPlan, ProducerBatch, type Splittable, splitBatch } from './producer-batch.ts';
 import { ProducerSequence, wrapsSequence } from './producer-sequence.ts';
-import { everyProducerRule, type ProducerRules } from './rules.ts';
 
 /** A final failure, which the caller must report to the batch's waiters. */
 export interface BatchFailure<Waiters> {
@@ -28,7 +27,6 @@ export interface BatchFailure<Waiters> {
 export class PartitionQueue<Waiters extends Splittable<Waiters>> {
   readonly sequence = new ProducerSequence();
   readonly #isIdempotent: boolean;
-  readonly #rules: ProducerRules;
   /** Incomplete batches in order. Only the last can be open. */
   #batches: ProducerBatch<Waiters>[] = [];
   #inFlight = 0;
@@ -39,9 +37,8 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
   #failures = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(isIdempotent: boolean, rules: ProducerRules = everyProducerRule) {
+  constructor(isIdempotent: boolean) {
     this.#isIdempotent = isIdempotent;
-    this.#rules = rules;
   }
 
   get needsProducerId(): boolean {
@@ -50,7 +47,6 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
 
   /** How many more batches can be sent while the broker can still deduplicate the oldest. */
   get #freeSlots(): number {
-    if (!this.#rules.limitsInFlight) return Number.POSITIVE_INFINITY;
     const taken = this.#inFlight + (this.#batches[0]?.overtakenBy ?? 0);
     return (this.#isIdempotent ? limits.maxProducerInFlight : 1) - taken;
   }
@@ -104,7 +100,7 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
 
   /** The next batch that may be sent, or undefined. The caller passes it to `send` at once. */
   next(nowMs: number): ProducerBatch<Waiters> | undefined {
-    if (this.#rules.settlesFirst && this.#isSettling) return undefined;
+    if (this.#isSettling) return undefined;
     if (nowMs < this.#notBeforeMs || this.#freeSlots <= 0) return undefined;
     const batch = this.#batches[this.#inFlight];
     if (batch === undefined || batch.recordCount === 0) return undefined;
@@ -280,8 +276,8 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
       if (batch.state === 'rejected') batch.state = 'ready';
       // A batch that was already reported as expired must not be sent again.
       const isExpired = batch.isReported && batch.state === 'ready';
-      const isUncertain = batch.mayBeWritten && this.#rules.failsUncertain;
-      if (!isUncertain && !isExpired) continue;
+      // Resending a possibly written batch under a new sequence could duplicate it (rule B6.3).
+      if (!batch.mayBeWritten && !isExpired) continue;
       this.#remove(batch);
       if (!batch.isReported) failed.push({ batch, error: sequenceLostError(batch) });
     }

@@ -35,9 +35,8 @@ export function maybeCommit(ctx: StepContext): void {
   const role = leaderState(ctx);
   if (role === undefined) return;
   const index = majorityMatchIndex(ctx.state, role);
-  const { commitIndex, rules } = ctx.state;
-  if (index === undefined || index <= commitIndex) return;
-  if (index < role.termStart && rules.commitsOwnTerm) return;
+  if (index === undefined || index <= ctx.state.commitIndex) return;
+  if (index < role.termStart) return;
   advanceCommit(ctx, logIndex(index));
   if (leaderState(ctx) === undefined) return;
   // Broadcast the new commit index now instead of with the next heartbeat.
@@ -60,8 +59,7 @@ export function advanceCommit(ctx: StepContext, to: LogIndex): void {
 
 /** Returns the highest index that a majority of the voters has flushed. */
 function majorityMatchIndex(state: RaftState, role: LeaderRole): number | undefined {
-  const ownIndex = state.rules.countsFlushed ? state.flushedIndex : state.log.lastIndex;
   return majorityReached(latestConfiguration(state), (id) =>
-    id === state.self ? ownIndex : (role.progress.get(id)?.match ?? 0),
+    id === state.self ? state.flushedIndex : (role.progress.get(id)?.match ?? 0),
   );
 }

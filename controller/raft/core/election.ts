@@ -49,8 +49,7 @@ export function campaign(ctx: StepContext, reason: 'timeout' | 'transfer'): void
   const isLeaderless = reason === 'timeout' && state.leader === undefined;
   const isOnlyVoter = latestConfiguration(state).voters.length === 1;
   const trigger = isOnlyVoter ? 'only-voter' : isLeaderless ? 'no-leader' : reason;
-  if (reason === 'transfer' || !state.rules.preVotes)
-    return becomeCandidate(ctx, reason === 'transfer');
+  if (reason === 'transfer') return becomeCandidate(ctx, true);
 
   const attempt = state.campaign + 1;
   const granted = new Set([state.self]);
@@ -102,17 +101,17 @@ export function onVoteRequest(ctx: StepContext, message: Envelope, request: Vote
   // While the leader is alive, removed or unknown members must not raise the term (rule B4.10).
   if (!request.isTransfer && hasRecentLeaderContact(ctx)) return;
   adoptTerm(ctx, message.term);
-  const { hard, rules, role } = ctx.state;
+  const { hard, role } = ctx.state;
   const isCurrent = message.term === hard.term;
   const isVoteAvailable = hard.vote === undefined || hard.vote === message.from;
   const isGranted =
     isCurrent && isVoteAvailable && role.kind !== 'leader' && mayVoteFor(ctx.state, request.last);
   if (isGranted) {
-    if (rules.keepsVote) persistHardState(ctx, { ...hard, vote: message.from });
+    persistHardState(ctx, { ...hard, vote: message.from });
     patch(ctx, { electionDueAt: nextElectionAt(ctx) });
   }
-  const respond = rules.persistsVote ? send : sendBeforeFlush;
-  respond(ctx, message.from, { kind: 'vote-response', isGranted });
+  // Respond only after the flush, or a restart could lead to a second vote (rule B4.1).
+  send(ctx, message.from, { kind: 'vote-response', isGranted });
 }
 
 export function onVoteResponse(ctx: StepContext, from: VoterId, response: VoteResponse): void {
@@ -155,9 +154,9 @@ function wouldVote(ctx: StepContext, from: VoterId, request: PreVoteRequest): bo
 }
 
 /** Applies the election restriction (Raft §5.4.1). A member with a damaged log abstains. */
-function mayVoteFor({ hard, rules, log }: RaftState, candidateLast: LogPosition): boolean {
-  if (hard.damage !== undefined && rules.damagedAbstains) return false;
-  return isUpToDate(candidateLast, log.last) || !rules.votesForUpToDate;
+function mayVoteFor({ hard, log }: RaftState, candidateLast: LogPosition): boolean {
+  if (hard.damage !== undefined) return false;
+  return isUpToDate(candidateLast, log.last);
 }
 
 function maybeBecomeCandidate(ctx: StepContext): void {
@@ -204,7 +203,7 @@ function maybeBecomeLeader(ctx: StepContext): void {
  * one left with an up-to-date log (Raft dissertation §4.2.2).
  */
 function mayCampaign(state: RaftState): boolean {
-  const isUndamaged = state.hard.damage === undefined || !state.rules.damagedAbstains;
+  const isUndamaged = state.hard.damage === undefined;
   const includesSelf = (configuration: Configuration) => isVoterIn(configuration, state.self);
   return (
     state.role.kind !== 'leader' && isUndamaged && activeConfigurations(state).some(includesSelf)

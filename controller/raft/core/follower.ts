@@ -19,7 +19,6 @@ import {
   recordLeaderContact,
   type StepContext,
   send,
-  sendBeforeFlush,
 } from './step-context.ts';
 import type { VoterId } from './voter.ts';
 
@@ -58,8 +57,7 @@ export function maybeClearDamage(ctx: StepContext, matchIndex: LogIndex): void {
 
 /** Responds after the flush, because the response vouches for the contents of the disk. */
 export function reply(ctx: StepContext, to: VoterId, body: MessageBody): void {
-  const respond = ctx.state.rules.countsFlushed ? send : sendBeforeFlush;
-  respond(ctx, to, body);
+  send(ctx, to, body);
 }
 
 /** Runs the consistency check. Returns an index up to which the logs match, if it passes. */
@@ -91,10 +89,8 @@ function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): void {
   const missing = first < 0 ? [] : entries.slice(first);
   const from = missing[0]?.index;
   if (from === undefined) return;
-  if (from <= log.lastIndex) {
-    if (!ctx.state.rules.cutsConflicts) return;
-    truncate(ctx, from);
-  }
+  // An entry that conflicts with the leader's is removed with all that follow it (Raft §5.3).
+  if (from <= log.lastIndex) truncate(ctx, from);
   const configurations = missing.flatMap(({ index, body }) =>
     body.kind === 'config' ? [{ index, voters: body.voters }] : [],
   );

@@ -85,7 +85,7 @@ export function onPropose(ctx: StepContext, id: RequestId, data: Uint8Array): vo
 /** Steps down if no majority has responded within the election timeout. Runs before every input. */
 export function checkQuorum(ctx: StepContext): void {
   const role = leaderState(ctx);
-  if (role === undefined || !ctx.state.rules.checksQuorum) return;
+  if (role === undefined) return;
   if (ctx.now - quorumContactAt(ctx.state, role, ctx.now) < ctx.state.timing.electionMs) return;
   becomeFollower(ctx, 'majority-unreachable');
 }

@@ -106,9 +106,8 @@ function validateChange(
 ): string | undefined {
   const latest = latestConfiguration(state);
   const isPending = role.change !== undefined || latest.index > state.commitIndex;
-  if (isPending && state.rules.oneChangeAtATime)
-    return 'another voter change is in progress; retry when it has finished';
-  if (state.commitIndex < role.termStart && state.rules.changesInOwnTerm) {
+  if (isPending) return 'another voter change is in progress; retry when it has finished';
+  if (state.commitIndex < role.termStart) {
     return 'the new quorum leader has not committed an entry in its term yet; retry shortly';
   }
   if (change.kind === 'remove') {

@@ -33,7 +33,6 @@ import { type LogEntry, LogView } from './log.ts';
 import { onChangeVoters } from './membership.ts';
 import type { Envelope } from './messages.ts';
 import { onRead } from './read-index.ts';
-import { everyRule, type Rules } from './rules.ts';
 import { onSnapshotChunk, onSnapshotProgress, onSnapshotTaken } from './snapshot.ts';
 import type { HardState, RaftState, RaftTiming } from './state.ts';
 import {
@@ -56,7 +55,6 @@ export interface MemberOptions {
   readonly entries: readonly LogEntry[];
   readonly now: number;
   readonly random: number;
-  readonly rules?: Rules;
 }
 
 /** Messages with a higher term are ignored, since the next term would overflow (rule B4.17). */
@@ -72,7 +70,6 @@ export function createMember(options: MemberOptions): RaftState {
   const state: RaftState = {
     self,
     timing,
-    rules: options.rules ?? everyRule,
     hard,
     log,
     snapshot,

@@ -45,13 +45,13 @@ export function releaseReads(ctx: StepContext): void {
 
 function startReadRound(ctx: StepContext): void {
   const role = leaderState(ctx);
-  const { commitIndex, rules } = ctx.state;
+  const { commitIndex } = ctx.state;
   if (role === undefined || role.reads.every(({ confirmation }) => confirmation !== undefined))
     return;
-  if (rules.asksForReads && commitIndex < role.termStart) return;
-  const round = rules.asksForReads ? role.round + 1 : 0;
+  if (commitIndex < role.termStart) return;
+  const round = role.round + 1;
   patchLeader(ctx, {
-    round: Math.max(round, role.round),
+    round,
     isBroadcastDue: true,
     reads: role.reads.map(({ id, confirmation }) => ({
       id,

@@ -15,7 +15,6 @@ import type { RequestId, VoterChange } from './inputs.ts';
 import type { LogView } from './log.ts';
 import type { SnapshotHead } from './messages.ts';
 import type { Progress } from './progress.ts';
-import type { Rules } from './rules.ts';
 import type { Configuration, VoterId } from './voter.ts';
 
 /** State that is persisted in one atomic write (rule B4.1). */
@@ -58,7 +57,6 @@ export interface RaftTiming {
 export interface RaftState {
   readonly self: VoterId;
   readonly timing: RaftTiming;
-  readonly rules: Rules;
   readonly hard: HardState;
   readonly log: LogView;
   readonly snapshot: Snapshot | undefined;

@@ -47,7 +47,6 @@ import {
   without,
 } from './partition-state.ts';
 import { advanceReassignment } from './reassignment.ts';
-import { type ClusterRules, everyClusterRule } from './rules.ts';
 
 interface AlterPartitions {
   readonly nodeId: NodeId;
@@ -79,10 +78,9 @@ export interface ProposalResult {
 export function decideAlterPartitions(
   image: MetadataImage,
   request: AlterPartitions,
-  rules: ClusterRules = everyClusterRule,
   avoided: AvoidedBrokers = noAvoidedBrokers,
 ): Outcome<readonly ProposalResult[]> {
-  const broker = registeredBroker(image, request, rules);
+  const broker = registeredBroker(image, request);
   if ('code' in broker) return broker;
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
@@ -95,7 +93,7 @@ export function decideAlterPartitions(
       continue;
     }
     seen.add(key);
-    const verdict = evaluateProposal(image, request.nodeId, proposal, rules);
+    const verdict = evaluateProposal(image, request.nodeId, proposal);
     const result = toResult(image, proposal, verdict);
     const topic = image.topics.get(proposal.topicId);
     if (verdict.kind === 'rejected' || topic === undefined) {
@@ -105,10 +103,10 @@ export function decideAlterPartitions(
     records.push(verdict.record);
     if (verdict.event !== undefined) events.push(verdict.event);
     const hosted = { topic, partition: verdict.state };
-    const yielded = decideYield(image, hosted, proposal.offeredTo, rules);
+    const yielded = decideYield(image, hosted, proposal.offeredTo);
     // If a yielding leader saw success, it would keep leading until it learned of the election.
     results.push(yielded === undefined ? result : { ...result, code: 'FENCED_LEADER_EPOCH' });
-    const steps = yielded ?? advanceReassignment(image, hosted, { avoided, rules });
+    const steps = yielded ?? advanceReassignment(image, hosted, avoided);
     records.push(...steps.records);
     events.push(...steps.events);
   }
@@ -171,7 +169,6 @@ function evaluateProposal(
   image: MetadataImage,
   sender: NodeId,
   proposal: PartitionProposal,
-  rules: ClusterRules = everyClusterRule,
 ): ProposalVerdict {
   const { topicId } = proposal;
   const topic = image.topics.get(topicId);
@@ -187,10 +184,10 @@ function evaluateProposal(
     );
   }
   const hosted = { topic, partition };
-  const stale = validateLeadership(hosted, sender, proposal, rules);
+  const stale = validateLeadership(hosted, sender, proposal);
   if (stale !== undefined) return stale;
-  if (proposal.resigns) return acceptResignation(hosted, sender, proposal, rules);
-  if (rules.comparesEpochs && proposal.partitionEpoch !== partition.partitionEpoch) {
+  if (proposal.resigns) return acceptResignation(hosted, sender, proposal);
+  if (proposal.partitionEpoch !== partition.partitionEpoch) {
     const facts = { given: proposal.partitionEpoch, partitionEpoch: partition.partitionEpoch };
     return rejected(
       'STALE_PARTITION_EPOCH',
@@ -200,12 +197,11 @@ function evaluateProposal(
   }
   // This needs the epoch check: a transfer may have been cancelled and restarted, with writes
   // between.
-  if (proposal.handedOverTo !== undefined)
-    return acceptTransfer(hosted, proposal.handedOverTo, rules);
+  if (proposal.handedOverTo !== undefined) return acceptTransfer(hosted, proposal.handedOverTo);
   return (
-    validateIsr(image, hosted, proposal, rules) ??
+    validateIsr(image, hosted, proposal) ??
     validateSemiSync(hosted, proposal) ??
-    acceptIsrChange(hosted, proposal, rules)
+    acceptIsrChange(hosted, proposal)
   );
 }
 
@@ -213,11 +209,10 @@ function validateLeadership(
   hosted: HostedPartition,
   sender: NodeId,
   proposal: PartitionProposal,
-  rules: ClusterRules,
 ): Rejection | undefined {
   const { partition } = hosted;
   const facts = { leaderEpoch: partition.leaderEpoch, given: proposal.leaderEpoch };
-  if (rules.comparesEpochs && proposal.leaderEpoch < partition.leaderEpoch) {
+  if (proposal.leaderEpoch < partition.leaderEpoch) {
     return rejected(
       'FENCED_LEADER_EPOCH',
       `${formatPartition(hosted)}: leader epoch ${facts.given} is stale`,
@@ -244,7 +239,6 @@ function validateIsr(
   image: MetadataImage,
   hosted: HostedPartition,
   { isr }: PartitionProposal,
-  rules: ClusterRules,
 ): Rejection | undefined {
   const { partition } = hosted;
   const members = isr.map(({ nodeId }) => nodeId);
@@ -262,8 +256,9 @@ function validateIsr(
   for (const { nodeId, brokerEpoch } of isr) {
     const registered = image.brokers.get(nodeId)?.brokerEpoch;
     const isAdded = !partition.isr.includes(nodeId);
-    const isSameIncarnation = registered === brokerEpoch || !rules.comparesMembers;
-    const mayJoin = !isAdded || !rules.admitsServing || mayJoinIsr(image, hosted, nodeId);
+    // A broker that restarted after the leader checked its log may have lost records (rule B3.3).
+    const isSameIncarnation = registered === brokerEpoch;
+    const mayJoin = !isAdded || mayJoinIsr(image, hosted, nodeId);
     if (isSameIncarnation && mayJoin) continue;
     const facts = { nodeId, judged: brokerEpoch, registered: registered ?? 'none' };
     return rejected(
@@ -306,16 +301,12 @@ function validateSemiSync(
   );
 }
 
-function acceptIsrChange(
-  hosted: HostedPartition,
-  proposal: PartitionProposal,
-  rules: ClusterRules,
-): ProposalVerdict {
+function acceptIsrChange(hosted: HostedPartition, proposal: PartitionProposal): ProposalVerdict {
   const { topic, partition } = hosted;
   const isr = proposal.isr.map(({ nodeId }) => nodeId);
-  const sets = withIsr(partition, isr, rules);
+  const sets = withIsr(partition, isr);
   const semiSync = semiSyncAfter(partition, sets.semiSyncMembers, proposal);
-  const state = nextState(topic, partition, { ...sets, ...semiSync }, rules);
+  const state = nextState(topic, partition, { ...sets, ...semiSync });
   return {
     kind: 'accepted',
     state,
@@ -356,10 +347,9 @@ function acceptResignation(
   hosted: HostedPartition,
   sender: NodeId,
   proposal: PartitionProposal,
-  rules: ClusterRules,
 ): ProposalVerdict {
   const { topic, partition } = hosted;
-  const state = nextState(topic, partition, withElection(partition, 'resigned', rules), rules);
+  const state = nextState(topic, partition, withElection(partition, 'resigned'));
   const evidence = { leaderEpoch: state.leaderEpoch, ...Object.fromEntries(proposal.evidence) };
   const reason = proposal.reason === '' ? `broker ${sender} resigned as leader` : proposal.reason;
   const event = {
@@ -371,11 +361,7 @@ function acceptResignation(
   return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
 }
 
-function acceptTransfer(
-  hosted: HostedPartition,
-  successor: NodeId,
-  rules: ClusterRules,
-): ProposalVerdict {
+function acceptTransfer(hosted: HostedPartition, successor: NodeId): ProposalVerdict {
   const { topic, partition } = hosted;
   const subject = formatPartition(hosted);
   if (partition.successor !== successor) {
@@ -386,7 +372,7 @@ function acceptTransfer(
       facts,
     );
   }
-  const state = nextState(topic, partition, withElection(partition, 'planned', rules), rules);
+  const state = nextState(topic, partition, withElection(partition, 'planned'));
   const evidence = { leaderEpoch: state.leaderEpoch, successor };
   const reason = 'the leadership transfer target has caught up with the leader';
   const event = { kind: 'round-opened', subject, reason, evidence } as const;
@@ -431,7 +417,6 @@ function decideYield(
   image: MetadataImage,
   shrunk: HostedPartition,
   successor: NodeId | undefined,
-  rules: ClusterRules,
 ): Decided<undefined> | undefined {
   const { topic, partition } = shrunk;
   if (successor === undefined || partition.leader === undefined) return undefined;
@@ -442,13 +427,8 @@ function decideYield(
     isServing(image, node),
   );
   if (partition.isr.length >= minimum || others.length < minimum) return undefined;
-  const election = { ...withElection(partition, 'planned', rules), successor };
-  const state = nextState(
-    topic,
-    partition,
-    { ...withIsr(partition, [], rules), ...election },
-    rules,
-  );
+  const election = { ...withElection(partition, 'planned'), successor };
+  const state = nextState(topic, partition, { ...withIsr(partition, []), ...election });
   const reason = `broker ${partition.leader} yields leadership because its followers cannot reach it`;
   const evidence = { leaderEpoch: state.leaderEpoch, successor };
   return decided(

@@ -11,7 +11,6 @@ import { createFences, type FencesState, fence } from './brokers/fencing.ts';
 import { decideRemovals } from './brokers/intents.ts';
 import { createSessions, expiredSessions, type SessionsState } from './brokers/sessions.ts';
 import { type Decided, decided } from './decision.ts';
-import type { RoundRules } from './elections/election.ts';
 import {
   createElectionTracker,
   decideElections,
@@ -39,8 +38,6 @@ export interface MaintenanceOptions {
   readonly reconnectGraceMs: number;
   /** How long an election with enough reports waits for better ones. */
   readonly graceMs: number;
-  /** Every rule holds, unless a test breaks one. */
-  readonly roundRules?: RoundRules;
   /** The maximum number of partitions per change when fencing a broker. */
   readonly fenceBatchSize: number;
   readonly maxTransfers: number;
@@ -76,14 +73,13 @@ export const defaultMaintenanceOptions: MaintenanceOptions = {
 };
 
 export function createMaintenanceState(options: MaintenanceOptions): MaintenanceState {
-  const { sessionMs, reconnectGraceMs, graceMs, roundRules, maxTransfers, transferTimeoutMs } =
-    options;
+  const { sessionMs, reconnectGraceMs, graceMs, maxTransfers, transferTimeoutMs } = options;
   const transfers = createTransferTracker({ limit: maxTransfers, timeoutMs: transferTimeoutMs });
   return {
     options,
     sessions: createSessions({ sessionMs, reconnectGraceMs }),
     fences: createFences(options.fenceBatchSize),
-    elections: createElectionTracker(graceMs, roundRules, transfers),
+    elections: createElectionTracker(graceMs, transfers),
     transfers,
     lastRebalanceMs: 0,
     idleImage: undefined,

@@ -20,7 +20,6 @@ import {
 } from '../../../proto/metadata/records.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
-import { type ClusterRules, everyClusterRule } from './rules.ts';
 
 /**
  * Applies `change` and raises the partition epoch. Also clears fields that no longer apply: the ELR
@@ -30,14 +29,13 @@ export function nextState(
   topic: Pick<TopicImage, 'settings'>,
   state: PartitionState,
   change: Partial<Omit<PartitionState, 'partition' | 'partitionEpoch'>>,
-  rules: ClusterRules = everyClusterRule,
 ): PartitionState {
   const next: { -readonly [Field in keyof PartitionState]: PartitionState[Field] } = {
     ...state,
     ...change,
   };
-  next.partitionEpoch = partitionEpoch(state.partitionEpoch + (rules.raisesPartitionEpoch ? 1 : 0));
-  if (rules.emptiesEligible && next.isr.length >= partitionMinIsr(topic, next)) {
+  next.partitionEpoch = partitionEpoch(state.partitionEpoch + 1);
+  if (next.isr.length >= partitionMinIsr(topic, next)) {
     next.elr = noNodes;
     next.lastKnownElr = noNodes;
   }
@@ -70,16 +68,12 @@ type ReplicaSets = Pick<
 >;
 
 /** Returns the sets for a new ISR. {@link nextState} clears the ELR if min ISR is met. */
-export function withIsr(
-  state: PartitionState,
-  isr: readonly NodeId[],
-  rules: ClusterRules = everyClusterRule,
-): ReplicaSets {
+export function withIsr(state: PartitionState, isr: readonly NodeId[]): ReplicaSets {
   const added = without(isr, state.isr);
-  const removed = rules.keepsEligible ? without(state.isr, isr) : noNodes;
+  const removed = without(state.isr, isr);
   return {
     isr,
-    elr: without(union(state.elr, removed), rules.separatesSets ? isr : noNodes),
+    elr: without(union(state.elr, removed), isr),
     lastKnownElr: without(state.lastKnownElr, isr),
     // A replica that joins the ISR has caught up, so it is no longer suspect.
     suspects: without(state.suspects, added),
@@ -93,13 +87,9 @@ export function withIsr(
  * partition waits for if no other replica is left (rule B3.11). A semi-sync member stays in that
  * set and counts as missing.
  */
-export function withSuspect(
-  state: PartitionState,
-  node: NodeId,
-  rules: ClusterRules = everyClusterRule,
-): ReplicaSets {
-  const sets = withIsr(state, without(state.isr, [node]), rules);
-  const wasMember = rules.remembersFormer && (state.isr.includes(node) || state.elr.includes(node));
+export function withSuspect(state: PartitionState, node: NodeId): ReplicaSets {
+  const sets = withIsr(state, without(state.isr, [node]));
+  const wasMember = state.isr.includes(node) || state.elr.includes(node);
   return {
     ...sets,
     elr: without(sets.elr, [node]),
@@ -112,11 +102,10 @@ export function withSuspect(
 export function withElection(
   state: PartitionState,
   purpose: Exclude<RoundPurpose, 'unspecified'>,
-  rules: ClusterRules = everyClusterRule,
 ): Pick<PartitionState, 'leader' | 'leaderEpoch' | 'roundPurpose' | 'successor'> {
   return {
     leader: undefined,
-    leaderEpoch: leaderEpoch(state.leaderEpoch + (rules.raisesLeaderEpoch ? 1 : 0)),
+    leaderEpoch: leaderEpoch(state.leaderEpoch + 1),
     roundPurpose: purpose,
     successor: purpose === 'planned' ? state.successor : undefined,
   };

@@ -35,7 +35,6 @@ import {
   withIsr,
   without,
 } from './partition-state.ts';
-import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { chooseReplacement, defaultReplicationFactor, extendByRack } from './topics/placement.ts';
 import { validateCapacity } from './topics/validation.ts';
 
@@ -48,17 +47,11 @@ export interface Reassignment {
   readonly expectedReplicas?: readonly NodeId[];
 }
 
-/** Any step may have to choose a new leader, so every caller passes the brokers to avoid. */
-interface StepContext {
-  readonly avoided: AvoidedBrokers;
-  readonly rules?: ClusterRules;
-}
-
 /** Begins or cancels a reassignment of one partition. */
 export function decideReassignment(
   image: MetadataImage,
   request: Reassignment,
-  context: StepContext = { avoided: noAvoidedBrokers },
+  avoided: AvoidedBrokers = noAvoidedBrokers,
 ): Outcome<undefined> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
@@ -68,10 +61,10 @@ export function decideReassignment(
     const message = `the assignment of ${formatPartition(hosted)} has changed: it is now ${found}, but the request expected ${expected}`;
     return rejected('INVALID_REASSIGNMENT', message);
   }
-  if (request.replicas.length === 0) return decideCancellation(image, hosted, context);
+  if (request.replicas.length === 0) return decideCancellation(image, hosted, avoided);
   const rejection = validateTarget(image, hosted, request.replicas);
   return (
-    rejection ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, context))
+    rejection ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, avoided))
   );
 }
 
@@ -83,7 +76,7 @@ export function beginReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
-  context: StepContext,
+  avoided: AvoidedBrokers,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const adding = without(target, establishedReplicas(partition));
@@ -106,7 +99,7 @@ export function beginReassignment(
     'reassignment-started',
     'requested by an operator',
   );
-  const steps = advanceReassignment(image, { topic, partition: state }, context);
+  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
   return [
     [partitionChangedRecord(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
@@ -120,13 +113,13 @@ export function beginReassignment(
 export function advanceReassignment(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   { topic, partition }: HostedPartition,
-  context: StepContext,
+  avoided: AvoidedBrokers,
 ): { readonly records: MetadataRecord[]; readonly events: EventDraft[] } {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   let state = partition;
   for (;;) {
-    const next = nextStep(image, { topic, partition: state }, context);
+    const next = nextStep(image, { topic, partition: state }, avoided);
     if (next === undefined) return { records, events };
     events.push(
       reassignmentEvent(
@@ -144,29 +137,29 @@ export function advanceReassignment(
 function nextStep(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   hosted: HostedPartition,
-  { avoided, rules = everyClusterRule }: StepContext,
+  avoided: AvoidedBrokers,
 ): PartitionState | undefined {
   const { topic, partition: state } = hosted;
   const { adding, removing, isr, leader, successor } = state;
   if (leader === undefined) return undefined;
   if (adding.length > 0) {
-    return adding.every((node) => isr.includes(node)) || !rules.growsFirst
+    return adding.every((node) => isr.includes(node))
       ? nextState(topic, state, { adding: [] })
       : undefined;
   }
   if (removing.length === 0) return undefined;
-  if (rules.handsOverFirst && removing.includes(leader)) {
+  if (removing.includes(leader)) {
     const wanted = chooseSuccessor(image, state, avoided);
     const isTransferring = successor !== undefined && !removing.includes(successor);
     return isTransferring || wanted === undefined
       ? undefined
       : nextState(topic, state, { successor: wanted });
   }
-  if (rules.keepsMinimum && needsOutgoingReplicas(topic, state)) return undefined;
+  if (needsOutgoingReplicas(topic, state)) return undefined;
   const kept = without(isr, removing);
   if (kept.length < isr.length) return nextState(topic, state, withIsr(state, kept));
   const areSettled = !removing.some((node) => state.semiSyncMembers.includes(node));
-  if (rules.awaitsSettling && !areSettled) return undefined;
+  if (!areSettled) return undefined;
   return nextState(topic, state, {
     replicas: without(state.replicas, removing),
     elr: without(state.elr, removing),
@@ -179,7 +172,7 @@ function nextStep(
 function decideCancellation(
   image: MetadataImage,
   hosted: HostedPartition,
-  context: StepContext,
+  avoided: AvoidedBrokers,
 ): Outcome<undefined> {
   const { adding, removing } = hosted.partition;
   if (adding.length === 0) {
@@ -194,7 +187,7 @@ function decideCancellation(
   }
   return decided(
     undefined,
-    ...revertReassignment(image, hosted, 'requested by an operator', context),
+    ...revertReassignment(image, hosted, 'requested by an operator', avoided),
   );
 }
 
@@ -206,7 +199,7 @@ export function revertReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   reason: string,
-  context: StepContext,
+  avoided: AvoidedBrokers,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding, formerReplicas: former } = partition;
@@ -224,7 +217,7 @@ export function revertReassignment(
     removing: [...surplus, ...adding],
   });
   const event = reassignmentEvent(hosted, state, 'reassignment-cancelled', reason);
-  const steps = advanceReassignment(image, { topic, partition: state }, context);
+  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
   return [
     [partitionChangedRecord(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
@@ -361,7 +354,7 @@ export function decideInternalReplicas(
         partition.partition,
       );
       if (target.length === partition.replicas.length) continue;
-      const [changes, newEvents] = beginReassignment(image, hosted, target, { avoided });
+      const [changes, newEvents] = beginReassignment(image, hosted, target, avoided);
       records.push(...changes);
       events.push(
         ...newEvents.map((event) => ({

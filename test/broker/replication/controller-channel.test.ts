@@ -240,7 +240,7 @@ describe('ControllerChannel batching', () => {
     return {
       ...{ topicId: topicId(uuid(1)), partition: partitionNumber(partition) },
       log: { ...log, bytesBetween: () => Promise.resolve(1_234_567_890) },
-      state: { role, log, rules: { lagsWithoutStream: true }, metadata: undefined },
+      state: { role, log, metadata: undefined },
       step: (input: { response: { kind: string } }) =>
         input.response.kind === 'accepted' && accepted(),
     } as unknown as PartitionDriver;

@@ -55,7 +55,7 @@ async function setup(
       throw error;
     },
   };
-  const host = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), node, rules: undefined };
+  const host = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), node };
   const drivers = [0, 1].map((at): PartitionDriver => {
     const partition = { ...state([1, 2, 3]), partition: partitionNumber(at) };
     const inherited = { streams: 0, forfeitedEpoch: undefined };

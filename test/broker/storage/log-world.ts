@@ -1,6 +1,5 @@
 /** Test fixture: a node's storage on an in-memory disk with virtual time, which tests can crash. */
 
-import { everyRule, type LogRules } from '../../../broker/storage/core/rules.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import {
@@ -48,7 +47,6 @@ export class LogWorld {
   readonly stores = new MemoryKeyValueStorage();
   config: LogConfig = defaultLogConfig;
   limits: Partial<LogLimits> = {};
-  rules: LogRules = everyRule;
   fatal: unknown;
   stalledMs = 0;
   readonly #random = new SeededRandom('logs');
@@ -101,7 +99,7 @@ export class LogWorld {
   async #open(clock: VirtualClock): Promise<LogDirectory> {
     const fs = this.disk.mount(clock);
     const opener = this.stores.mount(clock);
-    const directory = await DataDirectory.open(fs, '/data', this.rules);
+    const directory = await DataDirectory.open(fs, '/data');
     await directory.clearCleanShutdown();
     if (directory.identity === undefined) await directory.format(identity);
     if (directory.cleanShutdown === undefined) await opener.wipe('/data/index');
@@ -120,7 +118,6 @@ export class LogWorld {
       meta,
       index,
       limits: this.limits,
-      rules: this.rules,
       configOf: () => this.config,
       onFatal: (error) => {
         // Ignore errors from a process that has already been killed.

@@ -1,4 +1,3 @@
-import type { LogRules } from '../../../broker/storage/core/rules.ts';
 import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
@@ -7,9 +6,8 @@ import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
 /** Verifies epoch 7 with three stored batches, loses the third in a crash, and recovers the log. */
-export async function recoverBelowVerifiedEnd(rules?: LogRules): Promise<PartitionLog> {
+export async function recoverBelowVerifiedEnd(): Promise<PartitionLog> {
   const world = new LogWorld();
-  if (rules !== undefined) world.rules = rules;
   await world.start();
   const log = await world.create();
   await world.appendSingly(log, 3, 100);

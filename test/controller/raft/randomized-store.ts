@@ -4,7 +4,6 @@
  */
 import type { PersistEffect, Snapshot } from '../../../controller/raft/core/effects.ts';
 import type { LogEntry, LogPosition } from '../../../controller/raft/core/log.ts';
-import type { StoreRules } from '../../../controller/raft/core/store-rules.ts';
 import {
   type LoadedQuorum,
   openQuorumStore,
@@ -28,12 +27,12 @@ interface Acknowledged {
 
 const voters = [voterOf(1), voterOf(2)];
 
-export async function runRandomizedStore(seed: number, rules: StoreRules): Promise<void> {
+export async function runRandomizedStore(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
   const storage = new MemoryKeyValueStorage();
   const formed = await bootstrapQuorum(await openKeyValues(storage), voters);
   let known: Acknowledged = knownOf(formed.loaded);
-  let store = await openQuorumStore(await openKeyValues(storage), rules);
+  let store = await openQuorumStore(await openKeyValues(storage));
   const olderBounds: (Buffer | undefined)[] = [];
   /** The `durableBefore` index recorded by the last append. */
   let groupFrom = 0;
@@ -46,14 +45,14 @@ export async function runRandomizedStore(seed: number, rules: StoreRules): Promi
     await store.persist(effects);
     known = after;
     if (random.below(4) > 0) continue;
-    store = await reopenAfterCrash(random, storage, { rules, known });
+    store = await reopenAfterCrash(random, storage, known);
   }
   const keyValues = await openKeyValues(storage);
   const isOlder = random.below(4) === 0;
   const value = olderBounds[random.below(olderBounds.length)];
   const older = { table: 'quorum', key: boundsKey, value };
   await keyValues.commit([isOlder ? older : randomCorruption(random, keyValues)]);
-  const { loaded, recovery } = await openQuorumStore(keyValues, rules);
+  const { loaded, recovery } = await openQuorumStore(keyValues);
   const isReported = loaded.hard.damage !== undefined && recovery.damagedFrom !== undefined;
   // With stale bounds, the last append looks like an incomplete write and may be discarded.
   const requiredTo = isOlder ? groupFrom : lastOf(known);
@@ -102,10 +101,10 @@ function randomWrite(
 async function reopenAfterCrash(
   random: SeededRandom,
   storage: MemoryKeyValueStorage,
-  { rules, known }: { readonly rules: StoreRules; readonly known: Acknowledged },
+  known: Acknowledged,
 ): Promise<QuorumStore> {
   storage.crash(random);
-  const store = await openQuorumStore(await openKeyValues(storage), rules);
+  const store = await openQuorumStore(await openKeyValues(storage));
   invariant(
     store.recovery.damagedFrom === undefined,
     'B4.15 a crash must not be reported as damage',

@@ -1,7 +1,6 @@
 import { describe, expect, it, test } from 'vitest';
 import type { PersistEffect } from '../../../controller/raft/core/effects.ts';
 import type { LogEntry } from '../../../controller/raft/core/log.ts';
-import { everyStoreRule } from '../../../controller/raft/core/store-rules.ts';
 import { openQuorumStore } from '../../../controller/raft/store.ts';
 import {
   boundsKey,
@@ -205,13 +204,13 @@ describe('QuorumStore', () => {
 describe('QuorumStore with random writes and corruption', () => {
   test('keeps every acknowledged entry or reports damage, over 300 seeds', async () => {
     for (let seed = 1; seed <= 300; seed++) {
-      await runRandomizedStore(seed, everyStoreRule).catch((caught: unknown) => {
+      await runRandomizedStore(seed).catch((caught: unknown) => {
         throw new Error(`seed ${seed} failed`, { cause: caught });
       });
     }
   });
 
   test('does not truncate below the snapshot when the bounds row is stale', async () => {
-    for (const seed of [28, 410, 624]) await runRandomizedStore(seed, everyStoreRule);
+    for (const seed of [28, 410, 624]) await runRandomizedStore(seed);
   });
 });

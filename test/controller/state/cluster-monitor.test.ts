@@ -33,7 +33,6 @@ function startMonitor(sessionMs: number, quorum = { isActive: true }) {
     clock: time.clock,
     logger: silentLogger,
     sessionMs,
-    roundRules: undefined,
     probe: () => Promise.resolve(quorum.isActive ? 'unknown' : 'gone'),
   });
   monitor.start();

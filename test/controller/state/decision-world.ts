@@ -26,7 +26,6 @@ import {
   type MaintenanceOptions,
   trackImage,
 } from '../../../controller/state/core/maintenance.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import {
   type CreateTopic,
   decideCreateTopic,
@@ -57,8 +56,6 @@ type ReportedLog = { readonly verified: number; readonly end: number; readonly s
 export class DecisionWorld {
   image: MetadataImage;
   nowMs = 0;
-  /** Every rule holds, unless a test breaks one. */
-  rules: ClusterRules = everyClusterRule;
   readonly maintenance;
   readonly events: Decided<unknown>['events'][number][] = [];
   #topics = 0;

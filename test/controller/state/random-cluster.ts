@@ -63,7 +63,7 @@ export function decideDraw(
   draw: Draw,
   step: number,
 ): Outcome<unknown> | undefined {
-  const { image, rules } = world;
+  const { image } = world;
   const { action, a, b, c } = draw;
   const id = nodeId((a % 6) + 1);
   const epoch = image.brokers.get(id)?.brokerEpoch ?? brokerEpoch(0);
@@ -76,7 +76,7 @@ export function decideDraw(
       const older = b === 1 ? { lastBrokerEpoch: brokerEpoch(0) } : {};
       const crash = { kernelChanged: b === 2, cleanStop: c === 0 };
       const request = world.registration(id, step + 10, { ...storage, ...older, ...crash });
-      return decideRegistration(image, request, c % 2 === 0 ? 'confirmed' : 'gone', rules);
+      return decideRegistration(image, request, c % 2 === 0 ? 'confirmed' : 'gone');
     }
     case 1:
     case 2:
@@ -91,7 +91,7 @@ export function decideDraw(
         storageStamp: stamp,
         ...flags,
       };
-      return decideHeartbeat(image, request, { ...world.maintenance, renewsStamp: true }, rules);
+      return decideHeartbeat(image, request, { ...world.maintenance, renewsStamp: true });
     }
     case 4: {
       const replicas = draw.nodes.map(nodeId);
@@ -123,7 +123,7 @@ export function decideDraw(
       return decideReassignment(
         image,
         { topic: name, partition: number, replicas: draw.nodes.map(nodeId) },
-        { avoided: world.maintenance.transfers, rules },
+        world.maintenance.transfers,
       );
     case 8: {
       const intent = (['serve', 'drain', 'remove', 'serve'] as const)[b % 4] ?? 'serve';
@@ -210,9 +210,9 @@ function proposalDraw(
     evidence: new Map<string, string>(),
   } as const;
   const epoch = image.brokers.get(sender)?.brokerEpoch ?? brokerEpoch(0);
-  return decideAlterPartitions(
-    image,
-    { nodeId: sender, brokerEpoch: epoch, partitions: [proposal] },
-    world.rules,
-  );
+  return decideAlterPartitions(image, {
+    nodeId: sender,
+    brokerEpoch: epoch,
+    partitions: [proposal],
+  });
 }

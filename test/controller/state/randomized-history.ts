@@ -5,7 +5,6 @@
 
 import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';
 import type { Outcome } from '../../../controller/state/core/decision.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -19,22 +18,15 @@ import { type Draw, decideDraw } from './random-cluster.ts';
 
 export interface HistoryOptions {
   readonly steps: number;
-  /** The rule to break; undefined: the product as it is. */
-  readonly broken?: keyof ClusterRules | undefined;
 }
 
 /** Runs one seed. Throws a `Violation` if an invariant is broken. */
-export function runRandomizedHistory(
-  seed: number,
-  { steps, broken }: HistoryOptions,
-): DecisionWorld {
-  const rules = broken === undefined ? everyClusterRule : { ...everyClusterRule, [broken]: false };
+export function runRandomizedHistory(seed: number, { steps }: HistoryOptions): DecisionWorld {
   const world = new DecisionWorld([1, 2, 3, 4], {
     maxTransfers: 3,
     maxReassignments: 2,
     rebalanceIntervalMs: 500,
   });
-  world.rules = rules;
   world.createTopic('orders', { partitions: 2, replicationFactor: 3 });
   const random = new SeededRandom(seed);
   const checker = new InvariantChecker();
@@ -111,7 +103,7 @@ function checkReassignments(
 
 /** Rules B3.2 and B3.9: a delayed heartbeat from an earlier incarnation changes nothing. */
 function checkStaleHeartbeat(
-  { image, rules, maintenance }: DecisionWorld,
+  { image, maintenance }: DecisionWorld,
   id: ReturnType<typeof nodeId>,
 ): void {
   const broker = image.brokers.get(id);
@@ -124,7 +116,7 @@ function checkStaleHeartbeat(
     wantsShutdown: false,
     diskFailing: true,
   };
-  const outcome = decideHeartbeat(image, request, { ...maintenance, renewsStamp: false }, rules);
+  const outcome = decideHeartbeat(image, request, { ...maintenance, renewsStamp: false });
   if (outcome.kind === 'decided' && outcome.records.length > 0) {
     throw new Violation(`B3.2 an earlier incarnation of broker ${id} had it fenced`);
   }

@@ -5,7 +5,6 @@ import type { EntryBody, LogEntry } from '../../../controller/raft/core/log.ts';
 import { LogView } from '../../../controller/raft/core/log.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
 import { createMember, step } from '../../../controller/raft/core/raft.ts';
-import type { Rules } from '../../../controller/raft/core/rules.ts';
 import type { HardState, RaftState } from '../../../controller/raft/core/state.ts';
 import { nodeIdOf, type Voter, voterId } from '../../../controller/raft/core/voter.ts';
 import { raftTiming } from '../../../controller/raft/timing.ts';
@@ -43,12 +42,7 @@ export class CoreCluster {
   now = 0;
   /** Set to 1 to send one entry per message. */
   maxAppendBytes = 512 * 1024;
-  readonly #rules: Rules;
   #ids = 0;
-
-  constructor(rules: Rules) {
-    this.#rules = rules;
-  }
 
   add(number: number, disk: Disk): void {
     const voter = voterOf(number);
@@ -208,7 +202,6 @@ export class CoreCluster {
         trailingBytes: 0,
         chunkBytes: 8,
       },
-      rules: this.#rules,
       hard,
       snapshot,
       base: log.base,

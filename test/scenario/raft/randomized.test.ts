@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { importMutant } from '../../mutants/mutants.ts';
+import type * as Randomized from './randomized.ts';
 import { runRandomizedQuorum } from './randomized.ts';
 
 /** Set `WALKS=100000` for a longer search. */
@@ -31,11 +33,13 @@ describe('randomized Raft test', () => {
     if ('reads' in options) expect(reads).toBeGreaterThan(5 * runs);
   });
 
-  test('detects a stale read when ReadIndex skips the majority check', () => {
-    const options = { voters: 3, spares: 0, steps: 300, reads: true };
-    expect(() => runRandomizedQuorum(1, { ...options, broken: 'asksForReads' })).toThrow(
-      'fresh-read',
+  test('detects a stale read when ReadIndex skips the majority check', async () => {
+    const patched = await importMutant<typeof Randomized>(
+      'raft/read-without-majority',
+      'test/scenario/raft/randomized.ts',
     );
+    const options = { voters: 3, spares: 0, steps: 300, reads: true };
+    expect(() => patched.runRandomizedQuorum(1, options)).toThrow('fresh-read');
   });
 
   test('is deterministic for a given seed', () => {

@@ -3,7 +3,6 @@
  * flushes, proposals and voter changes. It is far cheaper than the full simulator, so it reaches
  * states that need a long chain of unlikely events (Raft paper figure 8, rules B4.4 and B4.7).
  */
-import { everyRule, type Rules } from '../../../controller/raft/core/rules.ts';
 import { nodeIdOf } from '../../../controller/raft/core/voter.ts';
 import { CoreCluster, diskWith, voterOf } from './core-cluster.ts';
 import { QuorumChecks } from './invariants.ts';
@@ -19,8 +18,6 @@ export interface QuorumRunOptions {
   readonly removes?: boolean;
   /** After each action, request a read from every member that considers itself the leader. */
   readonly reads?: boolean;
-  /** The rule to break; undefined: the product as it is. */
-  readonly broken?: keyof Rules | undefined;
 }
 
 /** Coverage counters of one run. */
@@ -35,10 +32,8 @@ interface QuorumRunResult {
 
 /** Runs one seed. Throws a `Violation` if a safety property is broken. */
 export function runRandomizedQuorum(seed: number, options: QuorumRunOptions): QuorumRunResult {
-  const { broken, voters, spares } = options;
-  const cluster = new CoreCluster(
-    broken === undefined ? everyRule : { ...everyRule, [broken]: false },
-  );
+  const { voters, spares } = options;
+  const cluster = new CoreCluster();
   const random = randomFrom(seed);
   // Half of the runs send one entry per message, so that an old entry can reach a majority alone.
   if (random() < 0.5) cluster.maxAppendBytes = 1;

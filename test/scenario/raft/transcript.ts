@@ -2,7 +2,6 @@
  * Runs Raft transcripts. A line starting with `>` is a command, the indented lines below it are its
  * expected output, and lines starting with `#` are comments.
  */
-import { everyRule, type Rules } from '../../../controller/raft/core/rules.ts';
 import { nodeIdOf } from '../../../controller/raft/core/voter.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
@@ -10,8 +9,8 @@ import { crc32c } from '../../../proto/records/crc32c.ts';
 import { CoreCluster, diskWith, voterOf } from './core-cluster.ts';
 
 /** Runs the commands and returns the transcript with their actual output. */
-export function runTranscript(transcript: string, rules: Rules = everyRule): string {
-  const cluster = new CoreCluster(rules);
+export function runTranscript(transcript: string): string {
+  const cluster = new CoreCluster();
   const lines: string[] = [];
   for (const line of transcript.split('\n')) {
     if (line.startsWith('#') || line.trim() === '') lines.push(line);

@@ -1,14 +1,15 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { everyRule } from '../../../controller/raft/core/rules.ts';
-import { InvariantViolation } from '../../../proto/model/invariant.ts';
+import { importMutant } from '../../mutants/mutants.ts';
+import { raftMutants } from '../../mutants/patches/raft.ts';
+import type * as Transcript from './transcript.ts';
 import { runTranscript } from './transcript.ts';
 
 const folder = fileURLToPath(new URL('.', import.meta.url));
 const transcripts = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 
-const ruleNames = Object.keys(everyRule);
+const mutantNames = raftMutants.map(({ name }) => name);
 
 /** `REWRITE=1` regenerates the expected output. Review the diff before committing it. */
 const isRewriting = process.env['REWRITE'] === '1';
@@ -22,16 +23,19 @@ describe('Raft transcripts', () => {
     expect(actual).toBe(isRewriting ? actual : transcript);
   });
 
-  it.each(ruleNames)('at least one transcript fails when rule %s is disabled', (rule) => {
-    const rules = { ...everyRule, [rule]: false };
+  it.each(mutantNames)('at least one transcript fails with the mutant %s', async (mutant) => {
+    const patched = await importMutant<typeof Transcript>(
+      mutant,
+      'test/scenario/raft/transcript.ts',
+    );
     const isDetected = transcripts.some((name) => {
       const transcript = readFileSync(`${folder}/${name}`, 'utf8');
       try {
-        return runTranscript(transcript, rules) !== transcript;
+        return patched.runTranscript(transcript) !== transcript;
       } catch (error) {
-        return error instanceof InvariantViolation;
+        return error instanceof Error && error.name === 'InvariantViolation';
       }
     });
-    expect(isDetected, 'no transcript covers this rule').toBe(true);
+    expect(isDetected, 'no transcript detects this mutant').toBe(true);
   });
 });

@@ -5,7 +5,6 @@
  */
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
-import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../broker/replication/core/state-machine.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -29,16 +28,9 @@ interface Follower {
 }
 
 /** Runs one seed. Throws a `Violation` if a member is wrongly removed or kept. */
-export function runRandomLagTest(
-  seed: number,
-  options: { steps: number; broken?: keyof Rules | undefined },
-) {
-  const rules = {
-    ...everyRule,
-    ...(options.broken === undefined ? {} : { [options.broken]: false }),
-  };
+export function runRandomLagTest(seed: number, options: { steps: number }) {
   const random = new SeededRandom(seed);
-  const simulation = new LagSimulation(rules);
+  const simulation = new LagSimulation();
   for (let taken = 0; taken < options.steps; taken++) simulation.act(random);
 }
 
@@ -58,7 +50,7 @@ class LagSimulation {
   #servedMs = 0;
   #tokens = 0;
 
-  constructor(rules: Rules) {
+  constructor() {
     this.#core = createPartition({
       self: nodeId(1),
       brokerEpoch: brokerEpoch(1),
@@ -70,7 +62,6 @@ class LagSimulation {
       isSuspect: false,
       forfeitedEpoch: undefined,
       isLeaseHeld: true,
-      rules,
     });
     this.#publish();
   }

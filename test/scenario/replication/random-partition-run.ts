@@ -4,11 +4,7 @@
  * keep any part of the unflushed log, and as much storage loss as the guarantees allow.
  */
 
-import type { Rules } from '../../../broker/replication/core/rules.ts';
-import type { RoundRules } from '../../../controller/state/core/elections/election.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { breakRule } from './break-rule.ts';
 import { checkWorld } from './checks.ts';
 import { deliver, markRefilled } from './network.ts';
 import { decide, fence, openElection } from './test-controller.ts';
@@ -49,8 +45,6 @@ export interface RandomRunOptions {
   readonly isolatesLeaders?: boolean;
   /** Uses the production controller instead of the model. */
   readonly isProduction?: boolean;
-  /** The rule to disable, if any. */
-  readonly broken?: keyof Rules | keyof RoundRules | keyof ClusterRules | undefined;
 }
 
 /** Runs one seed and returns the final world. Throws a `Violation` if an invariant is broken. */
@@ -59,11 +53,7 @@ export function runRandomPartitionTest(
   options: RandomRunOptions,
   trace?: string[],
 ): World {
-  const { broken } = options;
-  const rules = broken === undefined ? undefined : breakRule(broken);
-  const clusterRules =
-    options.isProduction === true ? (rules?.clusterRules ?? everyClusterRule) : undefined;
-  const world = createWorld({ ...options, ...rules, clusterRules });
+  const world = createWorld(options);
   world.trace = trace;
   const random = randomFrom(seed);
   const bag = bagOf(options);

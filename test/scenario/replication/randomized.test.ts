@@ -1,10 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type RandomRunOptions, runRandomPartitionTest } from './random-partition-run.ts';
 
-/**
- * No randomized run may violate an invariant, and for each disabled rule a recorded seed must. Set
- * `WALKS=100000` for more runs.
- */
+/** No randomized run may violate an invariant. Set `WALKS=100000` for more runs. */
 const three = { replicas: 3, semiSyncReplicas: 2, minInsyncReplicas: 2, steps: 400 };
 const disks = { ...three, replacesDisks: true };
 const production = { ...three, steps: 600, isProduction: true, maxRecords: 30 };
@@ -58,41 +55,5 @@ describe('randomized partition runs', () => {
     runRandomPartitionTest(42, three, first);
     runRandomPartitionTest(42, three, second);
     expect(second).toEqual(first);
-  });
-});
-
-/** Each entry is a rule, a label for the bug, a seed that exposes it and the options. */
-const mutants = [
-  ['promiseStops', 'noPromise', 279, three],
-  ['promiseFencesReports', 'noReportFence', 1940, three],
-  ['needsIsrAnswer', 'noIsrAnswer', 114, three],
-  ['needsSemiSyncMembers', 'noSemiMissing', 2, three],
-  ['comparesEpochFirst', 'byEnd', 759, three],
-  ['greatestWins', 'anyIsr', 42, three],
-  ['answersVerifiedEpoch', 'byRecordEpoch', 50_056, three],
-  ['verifiedAtEpochStart', 'verAtOpen', 556, three],
-  ['countsFromEpochStart', 'countBelowStart', 600, three],
-  ['settlesWhenStored', 'settleEarly', 2024, three],
-  ['needsSemiSyncSet', 'noSemiSet', 2, three],
-  ['countsCommittedIsr', 'countProposed', 37, three],
-  ['namesIncarnation', 'staleIncarnation', 1171, disks],
-  ['holdsWhileClosing', 'ackWhileClosing', 1704, three],
-  ['joinsWithAcknowledged', 'beyond the model', 1010, disks],
-  ['waitsForMaximalIsr', 'rule B1.1', 21, three],
-  ['needsMinInsync', 'rule B1.2', 4, three],
-  ['forfeitsEpoch', 'a restarted leader leads on', 1, three],
-  ['duplicatesWait', 'rule B6.2', 2, three],
-  ['countsAgreedStream', 'rule B1.3', 802, disks],
-  ['comparesHistory', 'rule B2.3', 30, three],
-  ['joinsAtWatermark', 'rule B3.4', 78, three],
-] as const;
-
-describe('randomized partition runs with a rule disabled', () => {
-  it.each(mutants)('find a violation without %s (%s) at seed %i', (broken, _, seed, options) => {
-    expect(() => runRandomPartitionTest(seed, { ...options, broken })).toThrow(
-      expect.objectContaining({ name: 'Violation' }),
-    );
-    // The same seed passes with the rule enabled.
-    runRandomPartitionTest(seed, options);
   });
 });

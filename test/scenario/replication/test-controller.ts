@@ -1,6 +1,6 @@
 /**
  * The controller of a test world, for a single partition. By default it is a minimal model that
- * uses only the production election function. With `clusterRules`, every decision is production
+ * uses only the production election function. With `isProduction`, every decision is production
  * code.
  */
 
@@ -20,7 +20,6 @@ import {
   type ElectionReport,
   type ElectionVerdict,
   evaluateElection,
-  type RoundRules,
 } from '../../../controller/state/core/elections/election.ts';
 import {
   decideElections,
@@ -32,7 +31,6 @@ import {
   type MaintenanceState,
   trackImage,
 } from '../../../controller/state/core/maintenance.ts';
-import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -59,9 +57,8 @@ export interface ControllerOptions {
   readonly minInsyncReplicas: number;
   readonly semiSyncReplicas: number;
   readonly semiSyncOnTimeout?: 'fail' | 'degrade';
-  readonly roundRules?: RoundRules;
-  /** If set, the production controller decides, under these rules. */
-  readonly clusterRules?: ClusterRules | undefined;
+  /** Uses the production controller instead of the model. */
+  readonly isProduction?: boolean;
 }
 
 export interface Controller {
@@ -88,9 +85,8 @@ export function createController(
   replicas: readonly NodeId[],
   options: ControllerOptions,
 ): Controller {
-  const { clusterRules: rules } = options;
   const production =
-    rules === undefined ? undefined : new ProductionController(replicas, options, rules);
+    options.isProduction === true ? new ProductionController(replicas, options) : undefined;
   const controller: Controller = {
     ...(production === undefined ? {} : { production }),
     options,
@@ -181,7 +177,6 @@ export function decide(controller: Controller): ElectionVerdict | undefined {
       uncleanRecovery: 'wait',
     },
     0,
-    options.roundRules,
   );
   if (verdict.kind !== 'elected') return verdict;
   controller.leader = verdict.leader;
@@ -322,18 +317,15 @@ class ProductionController {
   /** The revision of each published version. */
   readonly revisions: Revision[] = [];
   readonly #upkeep: MaintenanceState;
-  readonly #rules: ClusterRules;
   readonly #checker = new InvariantChecker();
   /** A counter for unique storage and incarnation IDs. */
   #lastId = 0;
 
-  constructor(nodes: readonly NodeId[], options: ControllerOptions, rules: ClusterRules) {
-    const { roundRules, minInsyncReplicas, semiSyncReplicas } = options;
-    this.#rules = rules;
+  constructor(nodes: readonly NodeId[], options: ControllerOptions) {
+    const { minInsyncReplicas, semiSyncReplicas } = options;
     this.#upkeep = createMaintenanceState({
       ...defaultMaintenanceOptions,
       graceMs: 0,
-      ...(roundRules === undefined ? {} : { roundRules }),
     });
     const config = new Map([
       ['min.insync.replicas', `${minInsyncReplicas}`],
@@ -349,7 +341,7 @@ class ProductionController {
     const broker = this.image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') return false;
     const why = { fences: this.#upkeep.fences, reason: 'session expired' };
-    const { records, events } = decideFence(this.image, broker, why, this.#rules);
+    const { records, events } = decideFence(this.image, broker, why);
     this.#commit({ kind: 'decided', records, events, response: undefined });
     return true;
   }
@@ -360,7 +352,7 @@ class ProductionController {
     const flags = { wantsShutdown: false, diskFailing: false };
     const request = { nodeId, brokerEpoch: epoch, revision: applied, storageStamp, ...flags };
     const terms = { ...this.#upkeep, renewsStamp: false };
-    this.#commit(decideHeartbeat(this.image, request, terms, this.#rules));
+    this.#commit(decideHeartbeat(this.image, request, terms));
   }
 
   register(nodeId: NodeId, hasLostStorage: boolean): void {
@@ -386,7 +378,7 @@ class ProductionController {
       featureMax: 1,
       damaged: [],
     };
-    this.#commit(decideRegistration(this.image, request, 'gone', this.#rules));
+    this.#commit(decideRegistration(this.image, request, 'gone'));
   }
 
   propose(from: NodeId, proposal: IsrProposal): ProposalOutcome {
@@ -457,7 +449,7 @@ class ProductionController {
       ...change,
     };
     const request = { nodeId, brokerEpoch: epoch, partitions: [proposal] };
-    const outcome = decideAlterPartitions(this.image, request, this.#rules);
+    const outcome = decideAlterPartitions(this.image, request);
     this.#commit(outcome);
     return outcome;
   }

@@ -3,7 +3,7 @@
  * output, if it has any. Nodes are numbers, and `c` is the controller.
  *
  *   cluster replicas=3 min=2 k=2   the first line: replication factor, min ISR and semi-sync k
- *   guards RULE...                 disabling any of these rules must change the results
+ *   guards MUTANT...               each of these mutants must change the results
  *   produce|retry N ACKS NAME      send or resend a record to N
  *   run NODES                      let only these nodes communicate, until nothing changes
  *   copy A B                       replicate one record from A to B
@@ -79,8 +79,8 @@ export function parseTranscript(text: string): Transcript {
 }
 
 /** Replays the transcript and returns the output of each line. */
-export function replay(transcript: Transcript, options: WorldOptions): string[] {
-  const world = createWorld(options);
+export function replay(transcript: Transcript): string[] {
+  const world = createWorld(transcript.options);
   const names: string[] = [''];
   const printed = new Set<number>();
   return transcript.lines.map(({ action }) => {

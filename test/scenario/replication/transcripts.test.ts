@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { everyRule } from '../../../broker/replication/core/rules.ts';
-import { breakRule } from './break-rule.ts';
+import { importMutant } from '../../mutants/mutants.ts';
+import type * as Transcript from './transcript.ts';
 import { parseTranscript, replay } from './transcript.ts';
 
 /**
- * Replays every transcript in this folder. Each must give its recorded results, and must not when a
- * rule that it guards is disabled. `REWRITE=1` writes the actual results into the files for review.
+ * Replays every transcript in this folder. Each must give its recorded results, and must not with a
+ * mutant that it guards against. `REWRITE=1` writes the actual results into the files for review.
  */
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
@@ -19,27 +19,26 @@ describe.each(files)('replication transcript %s', (name) => {
   const expected = transcript.lines.map(({ expected }) => expected);
 
   it('produces the recorded results', () => {
-    const actual = replay(transcript, transcript.options);
+    const actual = replay(transcript);
     if (process.env['REWRITE'] !== undefined) writeFileSync(path, rewrite(text, actual));
     else expect(pair(transcript.lines, actual)).toEqual(pair(transcript.lines, expected));
   });
 
-  for (const rule of transcript.guards) {
-    it(`produces other results without the rule ${rule}`, () => {
+  for (const mutant of transcript.guards) {
+    it(`produces other results with the mutant ${mutant}`, async () => {
+      const patched = await importMutant<typeof Transcript>(
+        mutant,
+        'test/scenario/replication/transcript.ts',
+      );
       let actual: string[] | undefined;
       try {
-        actual = replay(transcript, { ...transcript.options, ...breakRule(rule) });
+        actual = patched.replay(transcript);
       } catch (error) {
         expect(error).toMatchObject({ name: 'Violation' });
       }
       expect(actual).not.toEqual(expected);
     });
   }
-});
-
-it('all replication rules are enabled and frozen in production', () => {
-  expect(Object.isFrozen(everyRule)).toBe(true);
-  expect(Object.values(everyRule).every((holds) => holds)).toBe(true);
 });
 
 function pair(lines: readonly { action: string }[], results: readonly string[]): string[] {

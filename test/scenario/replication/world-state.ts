@@ -1,6 +1,5 @@
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { ProposalOutcome } from '../../../broker/replication/core/inputs.ts';
-import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -30,7 +29,6 @@ export interface WorldOptions extends ControllerOptions {
   readonly isOverBudget?: boolean;
   /** Truncations stay in flight until `finishTruncation`. */
   readonly truncatesSlowly?: boolean;
-  readonly rules?: Rules;
 }
 
 export interface TestRecord {

@@ -5,7 +5,6 @@
 
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input, ProducerVerdict } from '../../../broker/replication/core/inputs.ts';
-import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
@@ -23,7 +22,7 @@ export function createWorld(options: WorldOptions): World {
   const controller = createController(nodes, options);
   const brokers = nodes.map((node): TestBroker => {
     const disk = { records: [], storedEnd: 0, verifiedEpoch: 1, hasLostStorage: false };
-    const core = recoverCore(controller, { node, ...disk }, options.rules);
+    const core = recoverCore(controller, { node, ...disk });
     return { node, isUp: true, core, ...disk, persisting: [], applied: 0, skipped: 0 };
   });
   const ghost = { acks: [], leaders: new Map<number, NodeId>(), trueWatermark: 0, tokens: [] };
@@ -145,7 +144,7 @@ export function restart(world: World, node: NodeId, appliesMetadata = true): voi
   const broker = brokerOf(world, node);
   if (broker.isUp) return;
   register(world.controller, node, broker.hasLostStorage);
-  broker.core = recoverCore(world.controller, broker, world.options.rules);
+  broker.core = recoverCore(world.controller, broker);
   broker.isUp = true;
   // Nothing is replicated before the registration is known, so no older version is applied.
   broker.applied =
@@ -260,7 +259,6 @@ function sendRequest(
 function recoverCore(
   controller: Controller,
   disk: Pick<TestBroker, 'node' | 'records' | 'verifiedEpoch' | 'hasLostStorage'>,
-  rules: Rules | undefined,
 ): PartitionState {
   const metadata = currentMetadata(controller);
   const history: EpochStart[] = [];
@@ -284,6 +282,5 @@ function recoverCore(
         : controller.suspects.includes(disk.node),
     forfeitedEpoch: isRestart && metadata.leader === disk.node ? metadata.leaderEpoch : undefined,
     isLeaseHeld: true,
-    ...(rules === undefined ? {} : { rules }),
   });
 }

@@ -1,11 +1,10 @@
 /** The nodes and networks of a simulated cluster, with queries over their combined state. */
 
-import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
+import type { Machine } from '../../../broker/main/machine.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
-import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
-import { emptyImage } from '../../../proto/metadata/image.ts';
+import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
@@ -25,7 +24,7 @@ export class SimCluster {
   readonly rpc: MemoryRpcNetwork;
   readonly #clientClocks = new Map<string, VirtualClock>();
 
-  constructor(world: World, swarm: ClusterSwarm, rules?: NodeRules) {
+  constructor(world: World, swarm: ClusterSwarm) {
     this.world = world;
     this.swarm = swarm;
     const delays = world.random.fork('rpc');
@@ -48,7 +47,6 @@ export class SimCluster {
         id: index + 1,
         flushMs: swarm.flushMs,
         crashMode: swarm.crashMode,
-        rules,
         bounds: {
           logLimits: swarm.bounds ?? {},
           snapshots: swarm.snapshots ?? snapshotSizes,

@@ -2,7 +2,7 @@
  * Runs the production node, as `highwater server` starts it, on virtual time with an in-memory disk
  * and network. The node can be killed, paused or shut down, and can lose power or its disk.
  */
-import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
+import type { Machine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -26,8 +26,6 @@ export interface SimNodeOptions {
   /** Latency of a file or key-value store flush. */
   readonly flushMs: number;
   readonly crashMode: 'prefix' | 'random';
-  /** Undefined: every rule holds. */
-  readonly rules: NodeRules | undefined;
   /** Overrides of the product's internal limits. */
   readonly bounds?: Partial<Machine>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
@@ -287,9 +285,8 @@ export class SimNode {
 
   #machine(clock: VirtualClock, random: Machine['random']): Machine {
     const logger = createTraceLogger(this.#world, this.id, clock);
-    const { rules, bounds } = this.#options;
+    const { bounds } = this.#options;
     return {
-      ...(rules === undefined ? {} : { rules }),
       ...bounds,
       clock,
       random,

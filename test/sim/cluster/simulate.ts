@@ -2,7 +2,6 @@
  * Simulates a cluster for one seed in three phases: inject faults while checking safety, heal them
  * and check liveness, then audit every log against the clients' ledgers.
  */
-import type { NodeRules } from '../../../broker/main/machine.ts';
 import { watchCluster } from '../checkers/watch-cluster.ts';
 import { formatError, type RunResult, Violation, World } from '../world.ts';
 import { ClusterClients } from './clients/cluster-clients.ts';
@@ -18,8 +17,6 @@ import { UncleanOperator } from './variants/unclean.ts';
 import { type Variant, variantNames, variants } from './variants/variants.ts';
 
 export interface ClusterRunOptions {
-  /** Undefined: every rule holds. */
-  readonly rules?: NodeRules | undefined;
   readonly variants?: readonly Variant[];
   readonly reduction?: Reduction;
 }
@@ -39,11 +36,11 @@ export async function simulateCluster(
   seed: number,
   options: ClusterRunOptions = {},
 ): Promise<RunResult> {
-  const { rules, reduction = nothingLeftOut } = options;
+  const { reduction = nothingLeftOut } = options;
   const world = new World(seed);
   const swarm = reduceSwarm(drawWithVariants(world, options.variants ?? []), reduction);
   world.note(JSON.stringify(swarm));
-  const cluster = new SimCluster(world, swarm, rules);
+  const cluster = new SimCluster(world, swarm);
   const clients = new ClusterClients(cluster, swarm, watchCluster(cluster, swarm));
   let violation: string | undefined;
   try {

@@ -6,7 +6,6 @@ import type { Snapshot } from '../../../controller/raft/core/effects.ts';
 import type { LogPosition } from '../../../controller/raft/core/log.ts';
 import { LogView } from '../../../controller/raft/core/log.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
-import type { Rules } from '../../../controller/raft/core/rules.ts';
 import type { HardState, RaftTiming } from '../../../controller/raft/core/state.ts';
 import { type Voter, type VoterId, voterId } from '../../../controller/raft/core/voter.ts';
 import { Quorum } from '../../../controller/raft/quorum.ts';
@@ -59,7 +58,6 @@ export interface QuorumProgram {
   /** The bootstrap voters. Other members join later. */
   readonly initialVoters: () => readonly Voter[];
   readonly member: () => Member;
-  readonly rules: Rules;
 }
 
 /** Returns a program that opens the store, bootstraps it on first start and runs Raft. */
@@ -91,7 +89,6 @@ export function quorumProgram(program: QuorumProgram): (host: Host) => Promise<v
       logger: createTraceLogger(program.world, member),
       timing: program.timing,
       snapshotEveryBytes: program.snapshotEveryBytes,
-      rules: program.rules,
       onFatal: (error) => host.exit(error.message),
     });
     member.quorum = quorum;

@@ -2,7 +2,6 @@
  * Simulates a controller quorum for one seed: injects faults while checking safety, then heals them
  * and checks that the quorum converges in bounded virtual time.
  */
-import { everyRule, type Rules } from '../../../controller/raft/core/rules.ts';
 import type { RaftTiming } from '../../../controller/raft/core/state.ts';
 import { nodeId, storageId } from '../../../proto/model/ids.ts';
 import {
@@ -42,14 +41,11 @@ const linkTimings = {
   maxBackoffMs: 60,
 };
 
-export async function simulateQuorum(
-  seed: number,
-  rules: Rules = everyRule,
-): Promise<SimulationResult> {
+export async function simulateQuorum(seed: number): Promise<SimulationResult> {
   const world = new World(seed);
   const swarm = drawQuorumSwarm(world.random.fork('swarm'));
   world.note(JSON.stringify(swarm));
-  const members = createMembers(world, swarm, rules);
+  const members = createMembers(world, swarm);
   const committed = new CommittedLog(members);
   checkDurableCommits(members, committed);
   const elections = new ElectionSafetyChecker(world, members, committed);
@@ -93,7 +89,7 @@ export async function simulateQuorum(
   };
 }
 
-function createMembers(world: World, swarm: QuorumSwarm, rules: Rules): readonly Member[] {
+function createMembers(world: World, swarm: QuorumSwarm): readonly Member[] {
   const members: Member[] = [];
   const timing: RaftTiming = {
     electionMs,
@@ -112,7 +108,6 @@ function createMembers(world: World, swarm: QuorumSwarm, rules: Rules): readonly
       snapshotEveryBytes: swarm.snapshotEveryBytes,
       initialVoters,
       member: () => member,
-      rules,
     });
     const machine = new Machine(world, {
       nodeId: nodeId(number),

@@ -4,8 +4,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, constants, setPriority } from 'node:os';
-import { join } from 'node:path';
-import { bundleProgram } from '../../support/bundle-program.ts';
+import { bundleMutant, importMutant } from '../../mutants/mutants.ts';
 import { nothingLeftOut } from '../cluster/reduction.ts';
 import {
   replayCommand,
@@ -17,7 +16,6 @@ import {
 
 /** How far the workers may run ahead of a slow seed. */
 const maxSeedsAhead = 200;
-const workerModule = join(import.meta.dirname, 'seed-worker.ts');
 
 export interface SeedRange {
   readonly from: number;
@@ -42,7 +40,17 @@ export async function* runRange(
     return;
   }
   for (let seed = range.from; seed <= range.to && range.shouldContinue(); seed++)
-    yield await runTimed(run, seed);
+    yield await runInThisProcess(run, seed);
+}
+
+/** Runs one seed without a worker, on a patched copy of the code if the run has a mutant. */
+export async function runInThisProcess(run: SeedRun, seed: number): Promise<SeedResult> {
+  if (run.mutant === undefined) return runTimed(run, seed);
+  const patched = await importMutant<{ runTimed: typeof runTimed }>(
+    run.mutant,
+    'test/sim/runner/seed-run.ts',
+  );
+  return patched.runTimed(run, seed);
 }
 
 async function* runInProcesses(
@@ -71,7 +79,7 @@ async function* runInProcesses(
       idle.pop()?.send(next);
     }
   };
-  const module = await bundleProgram(workerModule);
+  const module = await bundleMutant(run.mutant, 'test/sim/runner/seed-worker.ts');
   const workers = Array.from({ length: count }, () => startWorker(module));
   for (const worker of workers) {
     worker.on('message', (result: SeedResult) => {
@@ -120,7 +128,7 @@ function startWorker(module: string): ChildProcess {
 
 const defaultRun: SeedRun = {
   of: 'cluster',
-  without: undefined,
+  mutant: undefined,
   variants: [],
   reduction: nothingLeftOut,
 };

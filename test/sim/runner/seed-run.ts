@@ -1,6 +1,4 @@
 /** Runs one seed from a plain-data description that can be sent to a worker process. */
-import { everyRule, type Rules } from '../../../controller/raft/core/rules.ts';
-import { brokenNodeRules } from '../cluster/broken-rules.ts';
 import type { Reduction } from '../cluster/reduction.ts';
 import { simulateCluster } from '../cluster/simulate.ts';
 import type { Variant } from '../cluster/variants/variants.ts';
@@ -9,8 +7,8 @@ import type { RunResult } from '../world.ts';
 
 export interface SeedRun {
   readonly of: 'cluster' | 'quorum';
-  /** The rule that is broken, by its name. */
-  readonly without: string | undefined;
+  /** The name of a mutant from test/mutants. The caller must load this module with it applied. */
+  readonly mutant: string | undefined;
   readonly variants: readonly Variant[];
   readonly reduction: Reduction;
 }
@@ -25,11 +23,11 @@ export interface SeedResult extends RunResult {
   readonly cpuMs: number;
 }
 
-export function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
-  const { without, variants, reduction } = run;
-  if (run.of === 'quorum') return simulateQuorum(seed, brokenRules(without));
-  const rules = without === undefined ? undefined : brokenNodeRules(without);
-  return simulateCluster(seed, { rules, variants, reduction });
+function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
+  const { variants, reduction } = run;
+  return run.of === 'quorum'
+    ? simulateQuorum(seed)
+    : simulateCluster(seed, { variants, reduction });
 }
 
 /** Runs a seed and measures its CPU time. */
@@ -41,20 +39,12 @@ export async function runTimed(run: SeedRun, seed: number): Promise<SeedResult> 
 }
 
 /** Returns the command that replays the seed with the same options. */
-export function replayCommand({ of, without, variants, reduction }: SeedRun, seed: number): string {
+export function replayCommand({ of, mutant, variants, reduction }: SeedRun, seed: number): string {
   const words = ['npm run sim --', `--of ${of}`, `--seed ${seed}`];
-  if (without !== undefined) words.push(`--without ${without}`);
+  if (mutant !== undefined) words.push(`--mutant ${mutant}`);
   words.push(...variants.map((name) => `--${name}`));
   if (reduction.faults !== undefined)
     words.push(`--faults ${reduction.faults.join(',') || 'none'}`);
   if (reduction.leftOut.length > 0) words.push(`--leave-out ${reduction.leftOut.join(',')}`);
   return words.join(' ');
-}
-
-/** The rules of the quorum with one of them broken, by its name. */
-function brokenRules(name: string | undefined): Rules {
-  if (name === undefined) return everyRule;
-  if (!Object.hasOwn(everyRule, name))
-    throw new Error(`no rule ${name}; one of ${Object.keys(everyRule).join(', ')}`);
-  return { ...everyRule, [name]: false };
 }

@@ -268,7 +268,7 @@ describe('shutdown warnings', () => {
     ['logs no warning when it shuts down in time', '15000', undefined],
   ])('a broker %s', async (_, shutdownMs, warnings) => {
     const settings = { 'shutdown-ms': shutdownMs };
-    const { world, cluster } = createCluster(['controller', 'broker'], undefined, { settings });
+    const { world, cluster } = createCluster(['controller', 'broker'], { settings });
     for (const node of cluster.nodes) node.start();
     await world.time.advance(2_000);
     cluster.node(2)?.restart();

@@ -8,7 +8,6 @@ describe('a leader resignation sent to a deposed controller', () => {
   it('is resent to the new controller, which elects another replica', async () => {
     const { world, cluster } = createCluster(
       ['broker', 'broker', 'controller', 'controller', 'controller'],
-      undefined,
       { sessionMs: 3_000, electionMs: 1_000 },
     );
     const { time, network } = world;

@@ -13,7 +13,7 @@ describe('a controller whose log was replaced by a snapshot', () => {
   async function trimmedCluster() {
     const roles = ['controller', 'controller', 'controller', 'broker'] as const;
     const snapshots = { everyBytes: 1, trailingBytes: 0, chunkBytes: 100 };
-    const { world, cluster } = createCluster(roles, undefined, { snapshots });
+    const { world, cluster } = createCluster(roles, { snapshots });
     const { time } = world;
     const run = <Value>(call: Promise<Value>) => time.complete(call, 30_000);
     for (const node of cluster.nodes) node.start();
@@ -143,7 +143,7 @@ describe('a single-node quorum replaced by voters that its settings do not list'
       ]);
       const disk = { flushMs: 1, crashMode: 'prefix' } as const;
       const clock = { clockRate: 1, wallSkewMs: 0 };
-      return new SimNode(world, rpc, { id, settings, ...disk, ...clock, rules: undefined });
+      return new SimNode(world, rpc, { id, settings, ...disk, ...clock });
     });
     const [first, ...others] = nodes;
     if (first === undefined) throw new Error('expected three nodes');
@@ -254,7 +254,6 @@ describe('a removed voter whose settings do not list the active controller', () 
         settings,
         ...disk,
         ...clock,
-        rules: undefined,
       });
       created.start();
       return created;

@@ -57,7 +57,7 @@ describe('a session timeout longer than the link idle timeout', () => {
   ])(
     'fences a broker only after traffic %s it is cut for the whole session',
     async (_, from, to) => {
-      const { world, cluster } = createCluster(['controller', 'broker'], undefined, {
+      const { world, cluster } = createCluster(['controller', 'broker'], {
         sessionMs: 10_000,
       });
       const isFenced = () => cluster.image.brokers.get(broker)?.state !== 'active';
@@ -84,7 +84,7 @@ describe('a session timeout longer than the link idle timeout', () => {
     ['to', 1, 2_600],
     ['from', 2_600, 1],
   ])('tolerates a sudden delay of traffic %s the broker', async (_, fromMs, toMs) => {
-    const { world, cluster } = createCluster(['controller', 'broker'], undefined, {
+    const { world, cluster } = createCluster(['controller', 'broker'], {
       sessionMs: 10_000,
     });
     const delay = (fromBrokerMs: number, toBrokerMs: number): void => {
@@ -105,7 +105,7 @@ describe('a session timeout longer than the link idle timeout', () => {
 describe('a replaced leader that is unfenced before its metadata catches up', () => {
   it('does not acknowledge acks=leader writes', async () => {
     const roles = Array.from({ length: 3 }, () => 'broker,controller' as const);
-    const { world, cluster } = createCluster(roles, undefined, { sessionMs: 10_000 });
+    const { world, cluster } = createCluster(roles, { sessionMs: 10_000 });
     const { time, network } = world;
     for (const node of cluster.nodes) node.start();
     await time.advance(2_000);
@@ -145,7 +145,7 @@ describe('fencing a running broker in several steps', () => {
   /** Broker 2 is the only replica of more partitions than one step handles. */
   async function setUp() {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster } = createCluster(roles, undefined, { partitionsAtOnce: 2 });
+    const { world, cluster } = createCluster(roles, { partitionsAtOnce: 2 });
     const { time } = world;
     for (const node of cluster.nodes) node.start();
     await time.advance(2_000);
@@ -208,7 +208,7 @@ describe('heartbeat interval', () => {
   ])(
     'renews the lease $renewals times a second with session-ms $sessionMs and heartbeat-ms $heartbeatMs',
     async ({ renewals, ...timing }) => {
-      const { world, cluster } = createCluster(['controller', 'broker'], undefined, timing);
+      const { world, cluster } = createCluster(['controller', 'broker'], timing);
       const [broker] = cluster.brokers as [SimNode];
       for (const node of cluster.nodes) node.start();
       await world.time.advance(2_000);

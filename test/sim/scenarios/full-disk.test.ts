@@ -13,7 +13,7 @@ describe('an in-sync broker with a full disk', () => {
    */
   async function withFull(...full: readonly number[]) {
     const roles = ['controller', 'broker', 'broker', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster } = createCluster(roles, undefined, { bounds: { reserveBytes } });
+    const { world, cluster } = createCluster(roles, { bounds: { reserveBytes } });
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
     for (const node of cluster.nodes) node.start();
@@ -104,7 +104,7 @@ describe('a partition whose followers all have full disks', () => {
   /** Leader 2 has a record that brokers 3 and 4 had no space for. */
   async function withFullFollowers() {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster } = createCluster(roles, undefined, { bounds: { reserveBytes } });
+    const { world, cluster } = createCluster(roles, { bounds: { reserveBytes } });
     const { time } = world;
     for (const node of cluster.nodes) node.start();
     await time.advance(2_000);

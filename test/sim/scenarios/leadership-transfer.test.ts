@@ -9,7 +9,7 @@ describe('a transfer in which a lagging replica reports first', () => {
   /** Broker 4 lacks the last record, and brokers 2 and 3 learn of elections `lateMs` late. */
   async function setUp(lateMs: number) {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster } = createCluster(roles, undefined, { sessionMs: 5_000 });
+    const { world, cluster } = createCluster(roles, { sessionMs: 5_000 });
     const { time, network } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 20_000);
     for (const node of cluster.nodes) node.start();
@@ -68,14 +68,10 @@ describe('a transfer in which a lagging replica reports first', () => {
 
 describe('a delayed ready report from a cancelled transfer', () => {
   it('does not complete a new transfer, so later acks=leader writes survive', async () => {
-    const { world, cluster } = createCluster(
-      ['broker', 'broker', 'broker', 'controller'],
-      undefined,
-      {
-        sessionMs: 10_000,
-        heartbeatMs: 1_000,
-      },
-    );
+    const { world, cluster } = createCluster(['broker', 'broker', 'broker', 'controller'], {
+      sessionMs: 10_000,
+      heartbeatMs: 1_000,
+    });
     const { time, network } = world;
     const [leader, successor, controller] = [nodeId(2), nodeId(3), nodeId(4)];
     for (const node of cluster.nodes) node.start();
@@ -154,7 +150,7 @@ describe('preferred leader balance', () => {
 
 describe('a transfer over slow links under constant writes', () => {
   it('elects the successor although the election starts over a second later', async () => {
-    const { world, cluster } = createCluster(['controller', 'broker', 'broker'], undefined, {
+    const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
       sessionMs: 10_000,
       heartbeatMs: 1_000,
     });

@@ -26,7 +26,7 @@ describe('a broker that can dial its peers but cannot be dialled', () => {
       ]);
       const disk = { flushMs: 1, crashMode: 'prefix' } as const;
       const clock = { clockRate: 1, wallSkewMs: 0 };
-      const node = new SimNode(world, rpc, { id, settings, ...disk, ...clock, rules: undefined });
+      const node = new SimNode(world, rpc, { id, settings, ...disk, ...clock });
       node.start();
       return { node, settings };
     });

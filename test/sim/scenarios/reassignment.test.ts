@@ -87,7 +87,7 @@ describe('a reassignment throttled below the write rate', () => {
     async (lost) => {
       const settings = { 'reassignment-bytes-per-second': '100000' };
       const roles = ['broker,controller', 'broker', 'broker'] as const;
-      const { world, cluster } = createCluster(roles, undefined, { settings });
+      const { world, cluster } = createCluster(roles, { settings });
       const { time, network } = world;
       for (const node of cluster.nodes) node.start();
       await time.advance(2_000);
@@ -115,7 +115,7 @@ describe('a reassignment throttled below the write rate', () => {
 describe('a reassignment throttled below the retention rate', () => {
   it('completes although the log start offset overtakes the new replica', async () => {
     const settings = { 'reassignment-bytes-per-second': '200000', 'retention-check-ms': '500' };
-    const { world, cluster } = createCluster(['broker,controller', 'broker'], undefined, {
+    const { world, cluster } = createCluster(['broker,controller', 'broker'], {
       settings,
     });
     const { time } = world;

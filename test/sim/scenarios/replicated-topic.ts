@@ -1,13 +1,12 @@
 /** Single-partition scenarios shared by the scenario tests and the mutant tests. */
 
-import type { NodeRules } from '../../../broker/main/machine.ts';
 import { openClient } from '../../../client/client.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { connectClient, createCluster } from './setup.ts';
 
 /** Starts a controller and three brokers, with one partition replicated to all three. */
-export async function replicatedTopic(config: Record<string, string> = {}, rules?: NodeRules) {
-  const { world, cluster } = createCluster(['controller', 'broker', 'broker', 'broker'], rules);
+export async function replicatedTopic(config: Record<string, string> = {}) {
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker', 'broker']);
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(3_000);
@@ -53,8 +52,8 @@ export async function replicatedTopic(config: Record<string, string> = {}, rules
 }
 
 /** Reads linearizably while a paused follower holds the high watermark below an acknowledged write. */
-export async function readAfterSemiSyncWrite(rules?: NodeRules): Promise<string[]> {
-  const { laggard, send, readAll } = await replicatedTopic({}, rules);
+export async function readAfterSemiSyncWrite(): Promise<string[]> {
+  const { laggard, send, readAll } = await replicatedTopic({});
   await send('first', 'all');
   laggard.pause();
   await send('second', 'semi-sync');
@@ -68,8 +67,8 @@ export const movedRecordCount = 5;
  * Reassigns a replica away from a broker and back while that broker receives no metadata, then
  * restarts the leader. Returns both log end offsets.
  */
-export async function moveAwayAndBack(rules?: NodeRules) {
-  const { world, cluster } = createCluster(['controller', 'broker', 'broker'], rules);
+export async function moveAwayAndBack() {
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
   const { time, network } = world;
   for (const node of cluster.nodes) node.start();
   const [controller, leader, late] = cluster.nodes;

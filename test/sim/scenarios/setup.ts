@@ -1,5 +1,4 @@
 /** Set-up for scripted scenarios: simulated clusters without random faults or workload. */
-import type { NodeRules } from '../../../broker/main/machine.ts';
 import { nodeMetrics } from '../../../broker/observability/metrics/node-metrics.ts';
 import type { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
 import { createNodeView } from '../../../broker/observability/node-view.ts';
@@ -13,7 +12,6 @@ import { World } from '../world.ts';
 /** Creates one stopped node for each entry of `roles`. */
 export function createCluster(
   roles: ClusterSwarm['roles'],
-  rules?: NodeRules,
   overrides?: Partial<
     Pick<
       ClusterSwarm,
@@ -41,7 +39,7 @@ export function createCluster(
     partitionsAtOnce: undefined,
     ...overrides,
   };
-  return { world, cluster: new SimCluster(world, swarm, rules) };
+  return { world, cluster: new SimCluster(world, swarm) };
 }
 
 /** Connects a client, allowing time for the nodes to start. */

@@ -159,7 +159,7 @@ describe('a node that restarts from an old metadata snapshot', () => {
   it('does not make a new client write with outdated topic metadata', async () => {
     const roles = ['broker,controller', 'controller', 'controller'] as const;
     const snapshots = { everyBytes: 1_500, trailingBytes: 500, chunkBytes: 4_096 };
-    const { world, cluster } = createCluster(roles, undefined, { snapshots });
+    const { world, cluster } = createCluster(roles, { snapshots });
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
     for (const node of cluster.nodes) node.start();
     const first = await run(connectClient(cluster));

@@ -190,7 +190,7 @@ describe('nodes whose round trip nearly exceeds the link handshake timeout', () 
     ['join a cluster', 'broker'],
     ['form a cluster', 'broker,controller'],
   ] as const)('can %s', async (_, role) => {
-    const { world, cluster } = createCluster(['broker,controller', role], undefined, {
+    const { world, cluster } = createCluster(['broker,controller', role], {
       sessionMs: 20_000,
       heartbeatMs: 1_000,
       electionMs: 8_000,

@@ -171,7 +171,7 @@ describe('a suspect that learns from one snapshot that it joined and left the IS
 
   it.each(causes)('is elected from the ELR after %s', async (cause) => {
     const snapshots = { everyBytes: 100, trailingBytes: 0, chunkBytes: 4_096 };
-    const { world, cluster } = createCluster(['controller', 'broker', 'broker'], undefined, {
+    const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
       snapshots,
     });
     const { time, network } = world;

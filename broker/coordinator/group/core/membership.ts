@@ -23,7 +23,6 @@ import {
   reconcile,
   type TopicCatalog,
 } from './reconcile.ts';
-import { everyGroupRule, type GroupRules } from './rules.ts';
 
 export interface Rejection {
   readonly kind: 'rejected';
@@ -66,7 +65,6 @@ export interface MembershipOptions {
   readonly isAwaited?: (member: string) => boolean;
   /** False if another broker may have become the coordinator, so this state may be outdated. */
   readonly isLeaseHeld?: boolean;
-  readonly rules?: GroupRules;
 }
 
 /** Every change to a group takes time proportional to its member count. */
@@ -117,14 +115,14 @@ export function decideJoin(
   current: GroupState,
   request: JoinRequest,
   catalog: TopicCatalog,
-  { deferRebalance = false, isAwaited, isLeaseHeld = true, rules }: MembershipOptions = {},
+  { deferRebalance = false, isAwaited, isLeaseHeld = true }: MembershipOptions = {},
 ): Decided | Rejection {
   const problem =
     validateJoin(current, request) ?? catalog.validatePattern(request.subscription.pattern);
   if (problem !== undefined) return rejected('INVALID_REQUEST', problem);
   const isBehind = request.generation > current.generation;
   const group = isBehind ? { ...current, generation: request.generation } : current;
-  const draft = createDraft(group, rules);
+  const draft = createDraft(group);
   const known = group.members.get(request.member);
   const previous = known ?? findStaticMember(group, request.instance);
   if (known !== undefined && !isBehind && isUnchanged(known, request)) return decided([]);
@@ -167,9 +165,9 @@ export function decideRemoval(
   group: GroupState,
   members: readonly string[],
   catalog: TopicCatalog,
-  { deferRebalance = false, rules }: MembershipOptions = {},
+  { deferRebalance = false }: MembershipOptions = {},
 ): Decided {
-  const draft = createDraft(group, rules);
+  const draft = createDraft(group);
   for (const member of members)
     draft.needsNewTargets = draft.members.delete(member) || draft.needsNewTargets;
   if (!draft.needsNewTargets) return decided([]);
@@ -181,24 +179,19 @@ export function decideRemoval(
  * if it was revoked in or before the report's generation, because the report may predate the latest
  * assignment.
  */
-export function decideOwned(
-  group: GroupState,
-  owned: OwnedReport,
-  rules: GroupRules = everyGroupRule,
-): Decided {
+export function decideOwned(group: GroupState, owned: OwnedReport): Decided {
   const member = group.members.get(owned.member);
   if (member === undefined) return decided([]);
   const released: PartitionKey[] = [];
   for (const [key, { revoked }] of member.held) {
     if (owned.partitions.has(key)) continue;
-    const wasRevoked = revoked !== undefined && revoked <= owned.generation;
-    if (!wasRevoked && rules.comparesGeneration) continue;
-    released.push(key);
+    // A report from an earlier generation cannot release what was revoked since (rule 6.11).
+    if (revoked !== undefined && revoked <= owned.generation) released.push(key);
   }
   if (released.length === 0) return decided([]);
   const held = new Map(member.held);
   for (const key of released) held.delete(key);
-  const draft = createDraft(group, rules);
+  const draft = createDraft(group);
   draft.members.set(member.member, { ...member, held });
   return decided(reassignReleased(group, draft, released));
 }

@@ -10,7 +10,6 @@ import {
   parsePartitionKey,
 } from './group-state.ts';
 import type { Decided, Rejection } from './membership.ts';
-import { everyGroupRule, type GroupRules } from './rules.ts';
 
 export interface Commit {
   /** Empty for a commit from outside the group, such as an offset reset. */
@@ -32,14 +31,8 @@ export interface CommitDecision {
  * only with a generation at or after the one that assigned them. A non-member may commit only while
  * the group is empty.
  */
-export function decideCommit(
-  group: GroupState,
-  commit: Commit,
-  rules: GroupRules = everyGroupRule,
-): CommitDecision {
-  const errors = commit.offsets.map(({ partition }) =>
-    commitError(group, commit, partition, rules),
-  );
+export function decideCommit(group: GroupState, commit: Commit): CommitDecision {
+  const errors = commit.offsets.map(({ partition }) => commitError(group, commit, partition));
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
   commit.offsets.forEach(({ partition, offset, leaderEpoch, note, committedAtMs }, index) => {
@@ -68,16 +61,15 @@ function commitError(
   group: GroupState,
   commit: Commit,
   partition: PartitionKey,
-  rules: GroupRules,
 ): ErrorCode | undefined {
   if (commit.member === '') {
-    return rules.refusesOutsiders && group.members.size > 0 ? 'GROUP_NOT_EMPTY' : undefined;
+    return group.members.size > 0 ? 'GROUP_NOT_EMPTY' : undefined;
   }
   const member = group.members.get(commit.member);
   if (member === undefined) return 'UNKNOWN_MEMBER';
   const held = member.held.get(partition);
   const isStale = held === undefined || commit.generation < held.given;
-  return rules.fencesCommits && isStale ? 'STALE_GENERATION' : undefined;
+  return isStale ? 'STALE_GENERATION' : undefined;
 }
 
 export interface ExpiryClock {

@@ -15,7 +15,6 @@ import {
   parsePartitionKey,
   type Subscription,
 } from './group-state.ts';
-import { everyGroupRule, type GroupRules } from './rules.ts';
 
 /** Resolves subscriptions against one metadata image. */
 export interface TopicCatalog {
@@ -31,15 +30,13 @@ export interface Draft {
   assignor: AssignorName;
   /** Whether the assignor must compute new targets. */
   needsNewTargets: boolean;
-  readonly rules: GroupRules;
 }
 
-export function createDraft(group: GroupState, rules: GroupRules = everyGroupRule): Draft {
+export function createDraft(group: GroupState): Draft {
   return {
     members: new Map(group.members),
     assignor: group.assignor,
     needsNewTargets: false,
-    rules,
   };
 }
 
@@ -99,11 +96,10 @@ function revokeUnwanted(draft: Draft, generation: number): void {
   }
 }
 
+/** The partitions that cannot be assigned until their holder releases them (rule 6.11). */
 function heldPartitions(draft: Draft): Set<PartitionKey> {
   const taken = new Set<PartitionKey>();
-  if (draft.rules.takesBackFirst) {
-    for (const { held } of draft.members.values()) for (const key of held.keys()) taken.add(key);
-  }
+  for (const { held } of draft.members.values()) for (const key of held.keys()) taken.add(key);
   return taken;
 }
 

@@ -25,7 +25,6 @@ import {
   without,
   withSuspect,
 } from '../partition-state.ts';
-import { type ClusterRules, everyClusterRule } from '../rules.ts';
 
 /** The number of partitions affected. */
 interface FencingCounts {
@@ -48,7 +47,6 @@ export function releasePartitions(
   partitions: readonly HostedPartition[],
   node: NodeId,
   trustOf?: (hosted: HostedPartition) => LogTrust,
-  rules: ClusterRules = everyClusterRule,
 ): { readonly records: MetadataRecord[]; readonly counts: FencingCounts } {
   const records: MetadataRecord[] = [];
   const counts = { leaderships: 0, inSync: 0, suspects: 0 };
@@ -57,18 +55,16 @@ export function releasePartitions(
     const trust = trustOf?.(hosted) ?? 'intact';
     const becomesSuspect = trust === 'suspect' && !partition.suspects.includes(node);
     const becomesUnconfirmed =
-      rules.marksUnconfirmed &&
       trust === 'unconfirmed' &&
       countsInElections(partition, node) &&
       !partition.unconfirmed.includes(node);
     const isLeader = partition.leader === node;
     const wasInSync = partition.isr.includes(node);
     if (!becomesSuspect && !becomesUnconfirmed && !wasInSync) continue;
-    const removed = isLeader && !rules.releasesLeader ? [] : [node];
     const sets = {
       ...(becomesSuspect
-        ? withSuspect(partition, node, rules)
-        : withIsr(partition, without(partition.isr, removed), rules)),
+        ? withSuspect(partition, node)
+        : withIsr(partition, without(partition.isr, [node]))),
       unconfirmed: becomesUnconfirmed ? [...partition.unconfirmed, node] : partition.unconfirmed,
     };
     if (isLeader) counts.leaderships++;
@@ -79,14 +75,9 @@ export function releasePartitions(
       isLeader
         ? electionStartedRecord(
             topicId,
-            nextState(
-              topic,
-              partition,
-              { ...sets, ...withElection(partition, 'leader-lost', rules) },
-              rules,
-            ),
+            nextState(topic, partition, { ...sets, ...withElection(partition, 'leader-lost') }),
           )
-        : partitionChangedRecord(topicId, nextState(topic, partition, sets, rules)),
+        : partitionChangedRecord(topicId, nextState(topic, partition, sets)),
     );
   }
   return { records, counts };
@@ -137,12 +128,11 @@ export function fence(
   image: MetadataImage,
   { nodeId, brokerEpoch, state }: BrokerImage,
   { fences, reason, evidence }: FenceOptions,
-  rules: ClusterRules = everyClusterRule,
 ): FencingStep {
   const { batchSize } = fences;
   const cached = state === 'stopping' ? takeCachedBatch(fences, image, nodeId) : [];
   const remaining = cached.length > 0 ? cached : filterInIsr(partitionsOn(image, nodeId), nodeId);
-  const { records } = releasePartitions(remaining.slice(0, batchSize), nodeId, undefined, rules);
+  const { records } = releasePartitions(remaining.slice(0, batchSize), nodeId);
   if (cached.length > 0) return { records, events: [], isFenced: false };
   fences.remaining.set(nodeId, remaining.slice(batchSize).map(toRef));
   const isFenced = remaining.length <= batchSize;

@@ -15,7 +15,6 @@ import { type ElectionTracker, findElection } from '../elections/election-tracke
 import { chooseFallbackSuccessor } from '../elections/successor.ts';
 import type { TransferTracker } from '../elections/transfer-tracker.ts';
 import { without } from '../partition-state.ts';
-import { type ClusterRules, everyClusterRule } from '../rules.ts';
 import { type FencesState, fence } from './fencing.ts';
 
 /** A broker persists its epoch before it sends its first heartbeat. */
@@ -54,9 +53,8 @@ export function decideHeartbeat(
   image: MetadataImage,
   request: Heartbeat,
   context: HeartbeatContext,
-  rules: ClusterRules = everyClusterRule,
 ): Outcome<HeartbeatResult> {
-  const broker = registeredBroker(image, request, rules);
+  const broker = registeredBroker(image, request);
   if ('code' in broker) return broker;
   const { renewsStamp, fences } = context;
   const { nodeId, brokerEpoch } = broker;
@@ -82,14 +80,15 @@ export function decideHeartbeat(
   };
 
   if (broker.state === 'fenced') {
-    const hasMetadata = request.revision >= brokerEpoch || !rules.awaitsMetadata;
+    // A broker may serve only once it has applied its own registration (rule B3.12).
+    const hasMetadata = request.revision >= brokerEpoch;
     const isReady = hasMetadata && !request.diskFailing;
     if (!isReady || request.wantsShutdown) return decided(result(true, request.wantsShutdown));
     return unfence('caught up with the metadata');
   }
   if (request.diskFailing) {
     const reason = 'the broker reported a failing disk';
-    const step = fence(image, broker, { reason, fences }, rules);
+    const step = fence(image, broker, { reason, fences });
     return decided(result(step.isFenced), step.records, step.events);
   }
   if (
@@ -97,7 +96,7 @@ export function decideHeartbeat(
     !hasTransferableLeadership(image, broker) &&
     !isNeededByTransfer(image, context, nodeId)
   ) {
-    const step = fence(image, broker, { reason: 'controlled shutdown', fences }, rules);
+    const step = fence(image, broker, { reason: 'controlled shutdown', fences });
     return decided(result(step.isFenced, step.isFenced), step.records, step.events);
   }
   if (!request.wantsShutdown && broker.state === 'stopping')
@@ -124,14 +123,13 @@ export function decideHeartbeat(
 export function registeredBroker(
   image: Pick<MetadataImage, 'brokers'>,
   request: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
-  rules: ClusterRules = everyClusterRule,
 ): BrokerImage | Rejection {
   const { nodeId, brokerEpoch } = request;
   const broker = image.brokers.get(nodeId);
   if (broker === undefined) {
     return rejected('UNKNOWN_BROKER', `broker ${nodeId} is not registered`, { nodeId });
   }
-  if (broker.brokerEpoch === brokerEpoch || !rules.comparesSender) return broker;
+  if (broker.brokerEpoch === brokerEpoch) return broker;
   const registered = broker.brokerEpoch;
   return rejected(
     'STALE_BROKER_EPOCH',

@@ -74,7 +74,7 @@ export function decideIntent(
     // may arrive to do so. Otherwise, cancel leadership transfers to it.
     const steps =
       intent === 'serve'
-        ? advanceReassignment(after, hosted, { avoided })
+        ? advanceReassignment(after, hosted, avoided)
         : cancelTransfer(after, hosted, unwanted, avoided);
     records.push(...steps.records);
     events.push(...steps.events);
@@ -127,10 +127,8 @@ export function decideRemovals(
       const kind = slotKind(partition, added, full);
       if (target === undefined || slots[kind] <= 0) continue;
       const [changes, newEvents] = isTarget
-        ? revertReassignment(image, hosted, 'the target broker is being removed', {
-            avoided,
-          })
-        : beginReassignment(image, hosted, target, { avoided });
+        ? revertReassignment(image, hosted, 'the target broker is being removed', avoided)
+        : beginReassignment(image, hosted, target, avoided);
       for (const node of added) extra.set(node, (extra.get(node) ?? 0) + 1);
       started.add(partition);
       records.push(...changes);

@@ -22,7 +22,6 @@ import type {
 import { limits } from '../../../../proto/model/limits.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Rejection, rejected } from '../decision.ts';
-import { type ClusterRules, everyClusterRule } from '../rules.ts';
 import { type LogTrust, releasePartitions } from './fencing.ts';
 import type { Presence } from './sessions.ts';
 
@@ -57,7 +56,6 @@ export function decideRegistration(
   image: MetadataImage,
   request: Registration,
   presence: Presence,
-  rules: ClusterRules = everyClusterRule,
 ): Outcome<RegistrationResult> {
   const { nodeId, incarnationId } = request;
   const before = image.brokers.get(nodeId);
@@ -66,13 +64,8 @@ export function decideRegistration(
   if (rejection !== undefined) return rejection;
 
   const storage = before === undefined ? 'known' : assessStorage(before, request);
-  const trustOf = rules.suspectsAtOnce ? assessLogs(request, storage) : undefined;
-  const { records, counts } = releasePartitions(
-    partitionsOn(image, nodeId),
-    nodeId,
-    trustOf,
-    rules,
-  );
+  const trustOf = assessLogs(request, storage);
+  const { records, counts } = releasePartitions(partitionsOn(image, nodeId), nodeId, trustOf);
   const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
   records.push(
     record('brokerRegistered', {

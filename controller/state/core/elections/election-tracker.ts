@@ -32,8 +32,6 @@ import {
   type ElectionReport,
   type ElectionVerdict,
   evaluateElection,
-  everyRoundRule,
-  type RoundRules,
 } from './election.ts';
 import {
   type AvoidedBrokers,
@@ -67,7 +65,6 @@ const graceMsPerElection = 0.1;
 export interface ElectionTracker {
   /** How long an election with enough reports waits for the other live replicas. */
   readonly graceMs: number;
-  readonly rules: RoundRules;
   /** Brokers that lose ties. */
   readonly avoided: AvoidedBrokers;
   /** Successors that missed their grace period. Cleared when they next take over in time. */
@@ -112,12 +109,10 @@ export interface PartitionReport {
 
 export function createElectionTracker(
   graceMs: number,
-  rules: RoundRules = everyRoundRule,
   avoided: AvoidedBrokers = noAvoidedBrokers,
 ): ElectionTracker {
   return {
     graceMs,
-    rules,
     avoided,
     slow: new Set(),
     open: new Map(),
@@ -222,7 +217,7 @@ function evaluateOpenElection(
   election.isOverdue = nowMs - election.openedMs >= holdersGraceMs;
   const hosted = { topic, partition };
   const input = buildElectionInput(elections, image, election, hosted);
-  const verdict = evaluateElection(input, nowMs, elections.rules);
+  const verdict = evaluateElection(input, nowMs);
   if (verdict.kind === 'grace') {
     election.decidableSinceMs = verdict.sinceMs;
     elections.graceEndsMs = Math.min(elections.graceEndsMs, verdict.sinceMs + input.graceMs);
@@ -394,7 +389,7 @@ export function decideElections(
       if (hosted.partition.successor !== undefined && verdict.leader === election.formerLeader)
         continue;
       const elected = { topic: hosted.topic, partition: state };
-      const steps = advanceReassignment(image, elected, { avoided: elections.avoided });
+      const steps = advanceReassignment(image, elected, elections.avoided);
       records.push(...steps.records);
       events.push(...steps.events);
     } else {

@@ -93,45 +93,14 @@ export type ElectionVerdict =
       readonly isUnclean: boolean;
     };
 
-/** The rules of the round, each of which a test can switch off. */
-export interface RoundRules {
-  /** (a) A member of ISR ∪ ELR must have answered. */
-  readonly needsIsrAnswer: boolean;
-  /** (b) Fewer than k semi-sync members may be missing. */
-  readonly needsSemiSyncMembers: boolean;
-  /** The verified epoch is compared before the stored end. */
-  readonly comparesEpochFirst: boolean;
-  /** The greatest answer wins, not just any ISR member. */
-  readonly greatestWins: boolean;
-  /** Without a confirmed member of ISR ∪ ELR, min ISR members must respond. */
-  readonly doubtsUnconfirmedElr: boolean;
-  /** Unconfirmed semi-sync members count as missing until all members have responded. */
-  readonly doubtsUnconfirmedSemiSync: boolean;
-}
-
-/** All rules hold. */
-export const everyRoundRule: RoundRules = Object.freeze({
-  needsIsrAnswer: true,
-  needsSemiSyncMembers: true,
-  comparesEpochFirst: true,
-  greatestWins: true,
-  doubtsUnconfirmedElr: true,
-  doubtsUnconfirmedSemiSync: true,
-});
-
 /** Called after each report, after broker state changes, and when the grace period ends. */
-export function evaluateElection(
-  election: ElectionInput,
-  nowMs: number,
-  rules: RoundRules = everyRoundRule,
-): ElectionVerdict {
+export function evaluateElection(election: ElectionInput, nowMs: number): ElectionVerdict {
   const trusted = trustedReports(election);
   const waiting = waitingVerdict(
     election,
     trusted.map(({ nodeId }) => nodeId),
-    rules,
   );
-  if (waiting !== undefined) return uncleanVerdict(election, rules) ?? waiting;
+  if (waiting !== undefined) return uncleanVerdict(election) ?? waiting;
   const outstanding = pendingReplicas(election);
   const sinceMs = election.decidableSinceMs ?? nowMs;
   if (outstanding.length > 0 && nowMs < sinceMs + election.graceMs) {
@@ -141,7 +110,7 @@ export function evaluateElection(
   // truncates after an unclean election.
   return elect(
     election,
-    bestReport(election, electableReports(election, trusted), rules),
+    bestReport(election, electableReports(election, trusted)),
     election.mayLackHolders,
   );
 }
@@ -170,17 +139,16 @@ export function mayEndCleanly(election: ElectionInput): boolean {
   const trusted = trustedReports(election);
   const expected = without(pendingReplicas(election), election.suspects);
   const nodes = [...trusted.map(({ nodeId }) => nodeId), ...expected];
-  return !election.hasStaleSets && waitingVerdict(election, nodes, everyRoundRule) === undefined;
+  return !election.hasStaleSets && waitingVerdict(election, nodes) === undefined;
 }
 
 /** Returns undefined if the reports of these replicas suffice. */
 function waitingVerdict(
   election: ElectionInput,
   reported: readonly NodeId[],
-  rules: RoundRules,
 ): ElectionVerdict | undefined {
-  const lacksEligible = rules.needsIsrAnswer && !coversAcksAll(election, reported, rules);
-  const lacksSemiSync = rules.needsSemiSyncMembers && !coversSemiSync(election, reported, rules);
+  const lacksEligible = !coversAcksAll(election, reported);
+  const lacksSemiSync = !coversSemiSync(election, reported);
   if (reported.length > 0 && !lacksEligible && !lacksSemiSync) return undefined;
   const needed = union(
     lacksEligible ? [...election.isr, ...election.elr] : [],
@@ -193,15 +161,11 @@ function waitingVerdict(
  * Whether one of the responders must hold every record acknowledged at `all`. Every member of
  * ISR ∪ ELR had them, and fewer than min ISR replicas may have lost storage.
  */
-function coversAcksAll(
-  election: ElectionInput,
-  responders: readonly NodeId[],
-  rules: RoundRules,
-): boolean {
+function coversAcksAll(election: ElectionInput, responders: readonly NodeId[]): boolean {
   const members = [...election.isr, ...election.elr];
   const present = members.filter((node) => responders.includes(node));
   if (present.length === 0) return false;
-  if (!rules.doubtsUnconfirmedElr || confirmedAmong(election, present).length > 0) return true;
+  if (confirmedAmong(election, present).length > 0) return true;
   return (
     present.length >= election.minInsyncReplicas || allAccountedFor(election, members, responders)
   );
@@ -212,16 +176,11 @@ function coversAcksAll(
  * had each record. While one member is absent, it could be the only intact holder, so unconfirmed
  * members count as missing too. With none absent, at most k − 1 holders have lost the record.
  */
-function coversSemiSync(
-  election: ElectionInput,
-  responders: readonly NodeId[],
-  rules: RoundRules,
-): boolean {
+function coversSemiSync(election: ElectionInput, responders: readonly NodeId[]): boolean {
   const members = election.semiSyncMembers;
-  const counted =
-    !rules.doubtsUnconfirmedSemiSync || allAccountedFor(election, members, responders)
-      ? responders
-      : confirmedAmong(election, responders);
+  const counted = allAccountedFor(election, members, responders)
+    ? responders
+    : confirmedAmong(election, responders);
   const missing = without(members, counted).length;
   return missing === 0 || missing < election.semiSyncReplicas;
 }
@@ -259,12 +218,8 @@ function pendingReplicas({ reachable, reports }: ElectionInput): readonly NodeId
  * Positive if `a` beats `b`. The epoch comes first, because a log verified in a later epoch holds
  * everything that was acknowledged before it.
  */
-export function compareReports(
-  a: ElectionReport,
-  b: ElectionReport,
-  rules: RoundRules = everyRoundRule,
-): number {
-  const byEpoch = rules.comparesEpochFirst ? a.verifiedEpoch - b.verifiedEpoch : 0;
+export function compareReports(a: ElectionReport, b: ElectionReport): number {
+  const byEpoch = a.verifiedEpoch - b.verifiedEpoch;
   return byEpoch === 0 ? a.storedEnd - b.storedEnd : byEpoch;
 }
 
@@ -281,14 +236,12 @@ export function withCopiedEpochs(report: ElectionReport): ElectionReport {
 function bestReport(
   election: ElectionInput,
   reports: readonly ElectionReport[],
-  rules: RoundRules,
 ): ElectionReport | undefined {
   let best: ElectionReport | undefined;
   for (const node of election.replicas) {
     const report = reports.find(({ nodeId }) => nodeId === node);
     if (report === undefined) continue;
-    if (!rules.greatestWins && election.isr.includes(node)) return report;
-    if (best === undefined || compareReports(report, best, rules) > 0) best = report;
+    if (best === undefined || compareReports(report, best) > 0) best = report;
   }
   return best;
 }
@@ -336,13 +289,13 @@ function stillEligible(election: ElectionInput, winner: ElectionReport): readonl
 }
 
 /** Elects the longest log if the topic allows that and every assigned replica has reported. */
-function uncleanVerdict(election: ElectionInput, rules: RoundRules): ElectionVerdict | undefined {
+function uncleanVerdict(election: ElectionInput): ElectionVerdict | undefined {
   if (election.uncleanRecovery !== 'longest') return undefined;
   const haveAll = election.replicas.every((node) =>
     election.reports.some(({ nodeId }) => nodeId === node),
   );
   if (!haveAll) return undefined;
-  return elect(election, bestReport(election, election.reports.map(withCopiedEpochs), rules), true);
+  return elect(election, bestReport(election, election.reports.map(withCopiedEpochs)), true);
 }
 
 function isSuspect(election: ElectionInput, report: ElectionReport): boolean {

@@ -200,7 +200,7 @@ export function cancelTransfer(
   if (partition.leader === undefined || partition.successor !== successor)
     return { records: [], events: [] };
   const { state, event } = clearSuccessor(hosted, reason, { successor });
-  const steps = advanceReassignment(image, { topic, partition: state }, { avoided });
+  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
   return {
     records: [partitionChangedRecord(topic.topicId, state), ...steps.records],
     events: [event, ...steps.events],
@@ -248,7 +248,7 @@ class TransferPlan {
 
   /** Returns false if the reassignment cannot advance. */
   resumeReassignment(image: MetadataImage, hosted: HostedPartition): boolean {
-    const { records, events } = advanceReassignment(image, hosted, { avoided: this.#avoided });
+    const { records, events } = advanceReassignment(image, hosted, this.#avoided);
     this.#records.push(...records);
     this.#events.push(...events);
     return records.length > 0;

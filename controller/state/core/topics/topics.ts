@@ -299,7 +299,7 @@ export function decideAlterTopic(
   for (const partition of applyMinIsrChange(topic, altered)) {
     // A reassignment may have been blocked by the old min ISR, and no proposal may come to resume
     // it.
-    const steps = advanceReassignment(image, { topic: altered, partition }, { avoided });
+    const steps = advanceReassignment(image, { topic: altered, partition }, avoided);
     records.push(partitionChangedRecord(topicId, partition), ...steps.records);
     events.push(...steps.events);
   }

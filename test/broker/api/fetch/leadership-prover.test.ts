@@ -4,7 +4,6 @@ import {
   type ProvedReplica,
 } from '../../../../broker/api/fetch/leadership-prover.ts';
 import { latestOffset } from '../../../../broker/replication/core/reading.ts';
-import { everyRule, type Rules } from '../../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import type { Failure } from '../../../../proto/generated/highwater/v1/common.ts';
 import {
@@ -37,7 +36,7 @@ describe('LeadershipProver', () => {
   let notifyChange: () => void;
   let cancel: () => void;
   const leader = { kind: 'leader', epoch: leaderEpoch(4), epochStart: offset(10) };
-  let replica: { role: object; watermark: number; rules: Rules };
+  let replica: { role: object; watermark: number };
   let outcome: string | undefined;
 
   beforeEach(() => {
@@ -51,7 +50,7 @@ describe('LeadershipProver', () => {
       clock: time.clockFor('leader'),
       controller: { committedRevision: () => new Promise((resolve) => roundTrips.push(resolve)) },
     });
-    replica = { role: leader, watermark: 10, rules: everyRule };
+    replica = { role: leader, watermark: 10 };
     outcome = undefined;
   });
 

@@ -16,10 +16,6 @@ import {
   stepMembership,
 } from '../../../../broker/cluster/core/membership.ts';
 import {
-  everyMembershipRule,
-  type MembershipRules,
-} from '../../../../broker/cluster/core/rules.ts';
-import {
   advanceSessionClock,
   createSessions,
   expiredSessions,
@@ -52,13 +48,8 @@ type Message =
   | { readonly kind: 'response'; readonly input: MembershipInput };
 
 /** Runs one seed. Throws a `Violation` if an invariant is broken. */
-export function runRandomLeaseTest(
-  seed: number,
-  options: { readonly steps: number; readonly broken?: keyof MembershipRules | undefined },
-): void {
-  const { broken } = options;
-  const rules = { ...everyMembershipRule, ...(broken === undefined ? {} : { [broken]: false }) };
-  const simulation = new LeaseSimulation(new SeededRandom(seed), rules);
+export function runRandomLeaseTest(seed: number, options: { readonly steps: number }): void {
+  const simulation = new LeaseSimulation(new SeededRandom(seed));
   for (let taken = 0; taken < options.steps; taken++) simulation.act();
 }
 
@@ -72,10 +63,10 @@ class LeaseSimulation {
   /** Doubles as the metadata revision, since fencing is the only change. */
   #fences = 0;
 
-  constructor(random: SeededRandom, rules: MembershipRules) {
+  constructor(random: SeededRandom) {
     this.#random = random;
     const controllers = this.#controllers.map(({ id }) => nodeId(id));
-    this.#broker = initialMembership({ controllers, sessionMs, heartbeatMs: 300, rules });
+    this.#broker = initialMembership({ controllers, sessionMs, heartbeatMs: 300 });
     this.#step({ ...this.#registration(), kind: 'registered' });
     const [first] = this.#controllers;
     Object.assign(first, { term: 1, thinksActive: true, hasMajority: true });

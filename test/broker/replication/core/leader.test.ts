@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
-import { everyRule } from '../../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
@@ -122,14 +121,6 @@ describe('leader acknowledgements', () => {
       '1 LEADERSHIP_LOST maybe-written',
       '2 LEADERSHIP_LOST maybe-written',
     ]);
-  });
-
-  it('leaves requests pending on step-down if that rule is switched off', () => {
-    const rules = { ...everyRule, failsWaitersAtStepDown: false };
-    const state = replica(0, { rules });
-    applyInput(state, { kind: 'metadata', metadata: metadata() });
-    produce(state, { acks: 'leader' });
-    expect(replies(applyInput(state, { kind: 'metadata', metadata: leaderless }))).toEqual([]);
   });
 
   it('times requests out as maybe-written, with an error code for each acks level', () => {

@@ -48,7 +48,6 @@ export async function createManager(limits: Partial<LogLimits> = {}, world = new
     brokerEpoch: brokerEpoch(1),
     logs,
     logger: silentLogger,
-    rules: undefined,
     isLeaseHeld: () => true,
     node,
   });

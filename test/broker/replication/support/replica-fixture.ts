@@ -45,7 +45,7 @@ export async function startReplica(
     },
   };
   const partition = { ...state([1, 2, 3]), partition: partitionNumber(0) };
-  const host = { nodeId: nodeId(self), brokerEpoch: brokerEpoch(self), node, rules: undefined };
+  const host = { nodeId: nodeId(self), brokerEpoch: brokerEpoch(self), node };
   const inherited = { streams: 0, forfeitedEpoch: undefined };
   const driver: PartitionDriver = new PartitionDriver(
     { ...host, isLeaseHeld: () => true },

@@ -1,5 +1,4 @@
 /** Applies random operations to the logs of one directory, checking each against the model. */
-import type { LogRules } from '../../../../broker/storage/core/rules.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
@@ -30,11 +29,10 @@ export class RandomizedLogRun implements LogRun {
   readonly #isKeyed: boolean; // Records have keys and are compacted.
   readonly alwaysCorrupts: boolean;
 
-  constructor(seed: number, rules?: LogRules, alwaysCorrupts = false) {
+  constructor(seed: number, alwaysCorrupts = false) {
     this.alwaysCorrupts = alwaysCorrupts;
     this.random = new SeededRandom(seed);
     const { world, random } = this;
-    if (rules !== undefined) world.rules = rules;
     this.logs = 1 + random.below(9);
     this.#isKeyed = random.below(2) === 0;
     world.config = randomConfig(random, this.#isKeyed);

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { everyRule } from '../../../../broker/storage/core/rules.ts';
 import { blockAlignment, encodeBlock } from '../../../../broker/storage/flush/journal-format.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { RedoWriter, redoJournal } from '../../../../broker/storage/recovery/journal-redo.ts';
@@ -58,7 +57,6 @@ async function redo(...contents: readonly Buffer[]) {
     handles,
     journalPath,
     logsPath: '/data/logs',
-    rules: everyRule,
     floor: 1,
     fileCount: 0,
   };

@@ -1,5 +1,4 @@
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
-import { everyRule, type LogRules } from '../../../../broker/storage/core/rules.ts';
 import type { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import type { ProducerBatch } from '../../../../client/producer/core/producer-batch.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
@@ -27,14 +26,8 @@ interface Request {
 /** A minimal leader: the broker's real producer state over a list of values. */
 class SequencedLog {
   values: number[] = [];
-  readonly #rules: LogRules;
-  #producers: ProducerState;
+  #producers = noProducers();
   #batches: Buffer[] = [];
-
-  constructor(rules: LogRules) {
-    this.#rules = rules;
-    this.#producers = noProducers(rules);
-  }
 
   /** Appends or deduplicates a batch. Throws the error that a broker would return. */
   take(bytes: Buffer): void {
@@ -54,13 +47,13 @@ class SequencedLog {
     const kept = this.#batches.slice(0, Math.max(0, this.#batches.length - count));
     this.values = [];
     this.#batches = [];
-    this.#producers = noProducers(this.#rules);
+    this.#producers = noProducers();
     for (const bytes of kept) this.take(bytes);
   }
 }
 
-function noProducers(rules: LogRules): ProducerState {
-  return new ProducerState({ expiryMs: Number.MAX_SAFE_INTEGER / 4, maxProducers: 100, rules });
+function noProducers(): ProducerState {
+  return new ProducerState({ expiryMs: Number.MAX_SAFE_INTEGER / 4, maxProducers: 100 });
 }
 
 function valuesOf(bytes: Buffer): number[] {
@@ -88,13 +81,9 @@ export class QueueHarness {
   #nextValue = 0;
   #last: OpenBatch | undefined;
 
-  constructor(
-    queue: PartitionQueue<number[]>,
-    deadlineMs = 1_000_000,
-    rules: LogRules = everyRule,
-  ) {
+  constructor(queue: PartitionQueue<number[]>, deadlineMs = 1_000_000) {
     this.queue = queue;
-    this.log = new SequencedLog(rules);
+    this.log = new SequencedLog();
     this.deadlineMs = deadlineMs;
     queue.sequence.begin({ producerId: 7, producerEpoch: 0 });
   }

@@ -3,9 +3,7 @@
  * lost and delayed messages, rejections, timeouts and data loss, and checks that no record is
  * duplicated, reordered or misreported.
  */
-import type { LogRules } from '../../../../broker/storage/core/rules.ts';
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
-import type { ProducerRules } from '../../../../client/producer/core/rules.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { Violation } from '../../../scenario/replication/violation.ts';
@@ -15,13 +13,10 @@ import { QueueHarness } from './queue-harness.ts';
 const errorCodes = ['NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE'] as const;
 
 /** Runs one seed. Throws a `Violation` if a guarantee is broken. */
-export function runRandomizedProducer(
-  seed: number,
-  options: { readonly steps: number; readonly rules: ProducerRules; readonly logRules: LogRules },
-): void {
+export function runRandomizedProducer(seed: number, options: { readonly steps: number }): void {
   const random = new SeededRandom(seed);
-  const queue = new PartitionQueue<number[]>(true, options.rules);
-  const harness = new QueueHarness(queue, 40, options.logRules);
+  const queue = new PartitionQueue<number[]>(true);
+  const harness = new QueueHarness(queue, 40);
   // In runs where the leader loses data, acknowledged records may be missing.
   const losesData = random.below(2) === 0;
   for (let taken = 0; taken < options.steps; taken++) {

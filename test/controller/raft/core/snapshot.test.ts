@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { Envelope } from '../../../../controller/raft/core/messages.ts';
-import { everyRule } from '../../../../controller/raft/core/rules.ts';
 import { logIndex } from '../../../../proto/model/offset.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
 import { CoreCluster, voterOf } from '../../../scenario/raft/core-cluster.ts';
@@ -10,7 +9,7 @@ const withoutThird = (from: number, to: number): boolean => from !== 3 && to !==
 
 /** Member 1 leads, and the first of ten chunks is in flight to member 3. */
 function startTransfer() {
-  const cluster = new CoreCluster(everyRule);
+  const cluster = new CoreCluster();
   cluster.form([1, 2, 3]);
   cluster.crash(3);
   cluster.timeout(1);

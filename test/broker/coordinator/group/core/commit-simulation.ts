@@ -17,10 +17,6 @@ import {
   decideRemoval,
 } from '../../../../../broker/coordinator/group/core/membership.ts';
 import { type Commit, decideCommit } from '../../../../../broker/coordinator/group/core/offsets.ts';
-import {
-  everyGroupRule,
-  type GroupRules,
-} from '../../../../../broker/coordinator/group/core/rules.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
@@ -51,27 +47,20 @@ const catalog = topicCatalog(imageWithTopics({ a: 3, b: 2 }));
 const names = ['m1', 'm2', 'm3'];
 
 /** Runs one seed. Throws a `Violation` if an invariant breaks. */
-export function runCommitSimulation(
-  seed: number,
-  options: { readonly steps: number; readonly broken?: keyof GroupRules | undefined },
-): void {
-  const { broken } = options;
-  const rules = { ...everyGroupRule, ...(broken === undefined ? {} : { [broken]: false }) };
-  const simulation = new CommitSimulation(new SeededRandom(seed), rules);
+export function runCommitSimulation(seed: number, options: { readonly steps: number }): void {
+  const simulation = new CommitSimulation(new SeededRandom(seed));
   for (let taken = 0; taken < options.steps; taken++) simulation.act();
 }
 
 class CommitSimulation {
   readonly #random: SeededRandom;
-  readonly #rules: GroupRules;
   readonly #actors = new Map<string, Actor>();
   /** In-flight commits of removed members. */
   readonly #inFlight = new Map<string, MemberMessage[]>();
   #group: GroupState = emptyGroup('g');
 
-  constructor(random: SeededRandom, rules: GroupRules) {
+  constructor(random: SeededRandom) {
     this.#random = random;
-    this.#rules = rules;
   }
 
   act(): void {
@@ -94,9 +83,7 @@ class CommitSimulation {
     const sent = this.#inFlight.get(name) ?? [];
     this.#actors.set(name, { assignments: [], sent, generation: 0, positions: new Map() });
     const topics = this.#random.below(2) === 0 ? ['a'] : ['a', 'b'];
-    const decision = decideJoin(this.#group, joinRequest(name, topics), catalog, {
-      rules: this.#rules,
-    });
+    const decision = decideJoin(this.#group, joinRequest(name, topics), catalog);
     if (decision.kind === 'decided') this.#apply(decision.records);
   }
 
@@ -106,7 +93,7 @@ class CommitSimulation {
     const commits = sent.filter(({ kind }) => kind === 'commit');
     this.#inFlight.set(name, commits);
     this.#actors.delete(name);
-    this.#apply(decideRemoval(this.#group, [name], catalog, { rules: this.#rules }).records);
+    this.#apply(decideRemoval(this.#group, [name], catalog).records);
   }
 
   /** Tries to reset all offsets from outside while the group has members. */
@@ -135,12 +122,12 @@ class CommitSimulation {
     const message = sent.shift();
     if (message?.kind === 'commit') this.#commit(message.commit);
     if (message?.kind !== 'owned') return;
-    this.#apply(decideOwned(this.#group, { ...message, member }, this.#rules).records);
+    this.#apply(decideOwned(this.#group, { ...message, member }).records);
   }
 
   #commit(commit: Commit): void {
     const before = new Map(this.#group.offsets);
-    this.#apply(decideCommit(this.#group, commit, this.#rules).records);
+    this.#apply(decideCommit(this.#group, commit).records);
     for (const [key, { offset: at }] of before) {
       const after = this.#group.offsets.get(key)?.offset ?? 0;
       if (after < at)

@@ -254,9 +254,7 @@ describe('successor choice in a reassignment', () => {
   function reassign(world: DecisionWorld, replicas: number[]): void {
     const target = { topic: 'orders', partition: partitionNumber(0) };
     const request = { ...target, replicas: replicas.map(nodeId) };
-    world.commit(
-      decideReassignment(world.image, request, { avoided: world.maintenance.transfers }),
-    );
+    world.commit(decideReassignment(world.image, request, world.maintenance.transfers));
   }
 
   it('avoids a full broker after an outgoing replica wins an election', () => {

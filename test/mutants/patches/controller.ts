@@ -1,0 +1,226 @@
+/** Mutants of controller decisions: ISR changes, fencing, registration and reassignment. */
+import type { Mutant } from '../patch.ts';
+
+export const controllerMutants: readonly Mutant[] = [
+  {
+    name: 'controller/reuse-leader-epoch',
+    rule: 'B3.1',
+    breaks: 'An election runs under the old leader epoch.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'state.leaderEpoch + 1',
+        replace: 'state.leaderEpoch',
+      },
+    ],
+  },
+  {
+    name: 'controller/reuse-partition-epoch',
+    rule: 'B3.1',
+    breaks: 'A partition change keeps the old partition epoch.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'state.partitionEpoch + 1',
+        replace: 'state.partitionEpoch',
+      },
+    ],
+  },
+  {
+    name: 'controller/accept-stale-proposal',
+    rule: 'B3.2',
+    breaks: 'An ISR proposal with a stale leader or partition epoch is accepted.',
+    patches: [
+      {
+        file: 'controller/state/core/alter-partitions.ts',
+        find: 'proposal.partitionEpoch !== partition.partitionEpoch',
+        replace: 'false',
+      },
+      {
+        file: 'controller/state/core/alter-partitions.ts',
+        find: 'proposal.leaderEpoch < partition.leaderEpoch',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'controller/accept-stale-broker-epoch',
+    rule: 'B3.2',
+    breaks: 'A request from an earlier incarnation of a broker is accepted.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/heartbeat.ts',
+        find: 'broker.brokerEpoch === brokerEpoch',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'controller/admit-restarted-broker',
+    rule: 'B3.3',
+    breaks: 'A broker joins the ISR although it restarted after the leader checked it.',
+    patches: [
+      {
+        file: 'controller/state/core/alter-partitions.ts',
+        find: 'registered === brokerEpoch',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'controller/admit-fenced-broker',
+    rule: 'B3.3',
+    breaks: 'A broker joins the ISR while it is fenced or shutting down.',
+    patches: [
+      {
+        file: 'controller/state/core/alter-partitions.ts',
+        find: '!isAdded || mayJoinIsr(image, hosted, nodeId)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'controller/never-fill-elr',
+    rule: 'B3.7',
+    breaks: 'A replica that leaves the ISR below min ISR does not enter the ELR.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'removed = without(state.isr, isr)',
+        replace: 'removed = noNodes',
+      },
+    ],
+  },
+  {
+    name: 'controller/never-clear-elr',
+    rule: 'B3.7',
+    breaks: 'The ELR is kept after the ISR has reached min ISR again.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'next.isr.length >= partitionMinIsr(topic, next)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'controller/overlap-isr-and-elr',
+    rule: 'B3.7',
+    breaks: 'A replica that joins the ISR stays in the ELR.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'without(union(state.elr, removed), isr)',
+        replace: 'union(state.elr, removed)',
+      },
+    ],
+  },
+  {
+    name: 'controller/keep-fenced-leader-in-isr',
+    rule: 'B3.8',
+    breaks: 'A fenced leader stays in the ISR.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/fencing.ts',
+        find: 'without(partition.isr, [node])',
+        replace: 'without(partition.isr, isLeader ? [] : [node])',
+      },
+    ],
+  },
+  {
+    name: 'controller/ignore-lost-storage',
+    rule: 'B3.10',
+    breaks: 'A broker registers with lost storage, and its replicas do not become suspect.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/registration.ts',
+        find: 'assessLogs(request, storage)',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'controller/trust-unclean-restart',
+    rule: '6.6',
+    breaks: 'A replica is fully trusted after an unclean shutdown.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/fencing.ts',
+        find: "trust === 'unconfirmed'",
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'controller/forget-last-known-elr',
+    rule: 'B3.11',
+    breaks: 'A suspect ISR or ELR member does not enter the last known ELR.',
+    patches: [
+      {
+        file: 'controller/state/core/partition-state.ts',
+        find: 'wasMember ? union(sets.lastKnownElr, [node]) : sets.lastKnownElr',
+        replace: 'sets.lastKnownElr',
+      },
+    ],
+  },
+  {
+    name: 'controller/unfence-before-catch-up',
+    rule: 'B3.12',
+    breaks: 'A broker is unfenced before it has applied its own registration.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/heartbeat.ts',
+        find: 'request.revision >= brokerEpoch',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'controller/remove-replicas-early',
+    rule: 'B3.16',
+    breaks: 'A reassignment removes replicas before the new ones are in the ISR.',
+    patches: [
+      {
+        file: 'controller/state/core/reassignment.ts',
+        find: 'adding.every((node) => isr.includes(node))',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'controller/reassign-below-min-isr',
+    rule: 'B3.16',
+    breaks: 'A reassignment shrinks the ISR below min ISR.',
+    patches: [
+      {
+        file: 'controller/state/core/reassignment.ts',
+        find: 'if (needsOutgoingReplicas(topic, state)) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'controller/remove-leader-without-transfer',
+    rule: 'B3.16',
+    breaks: 'A reassignment removes the leader without a leadership transfer.',
+    patches: [
+      {
+        file: 'controller/state/core/reassignment.ts',
+        find: 'if (removing.includes(leader))',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'controller/remove-semi-sync-member',
+    rule: 'B3.16',
+    breaks: 'A reassignment removes a replica that is still in the semi-sync set.',
+    patches: [
+      {
+        file: 'controller/state/core/reassignment.ts',
+        find: 'if (!areSettled) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+];

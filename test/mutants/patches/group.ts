@@ -1,0 +1,53 @@
+/** Mutants of consumer group assignment and offset commits. */
+import type { Mutant } from '../patch.ts';
+
+export const groupMutants: readonly Mutant[] = [
+  {
+    name: 'group/accept-stale-commit',
+    rule: 'B6.7',
+    breaks: 'A member commits an offset for a partition that it no longer owns.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: "isStale ? 'STALE_GENERATION' : undefined",
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'group/accept-non-member-commit',
+    rule: 'B6.7',
+    breaks: 'A non-member commits offsets for a group that has members.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: "group.members.size > 0 ? 'GROUP_NOT_EMPTY' : undefined",
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'group/assign-before-release',
+    rule: '6.11',
+    breaks: 'A partition is assigned before its previous owner has released it.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/reconcile.ts',
+        find: 'for (const key of held.keys()) taken.add(key);',
+        replace: '{}',
+      },
+    ],
+  },
+  {
+    name: 'group/accept-stale-release',
+    rule: '6.11',
+    breaks: 'A report from an earlier generation releases a partition assigned since.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/membership.ts',
+        find: 'revoked !== undefined && revoked <= owned.generation',
+        replace: 'true',
+      },
+    ],
+  },
+];

@@ -1,0 +1,73 @@
+/** Mutants of broker registration, heartbeats and the broker lease. */
+import type { Mutant } from '../patch.ts';
+
+export const leaseMutants: readonly Mutant[] = [
+  {
+    name: 'lease/count-from-response',
+    rule: 'B3.13',
+    breaks: 'The lease counts from the heartbeat response instead of the request.',
+    patches: [
+      {
+        file: 'broker/cluster/core/membership.ts',
+        find: 'fromMs: input.sentMs',
+        replace: 'fromMs: input.nowMs',
+      },
+    ],
+  },
+  {
+    name: 'lease/renew-without-majority',
+    rule: 'B3.13',
+    breaks: 'A controller without a majority renews the lease.',
+    patches: [
+      { file: 'broker/cluster/core/membership.ts', find: '&& response.renewsLease', replace: '' },
+    ],
+  },
+  {
+    name: 'lease/resume-with-stale-metadata',
+    rule: 'B3.13',
+    breaks: 'An expired lease resumes before the broker learns which partitions it lost.',
+    patches: [
+      {
+        file: 'broker/cluster/core/lease.ts',
+        find: 'state.applied >= state.grantedAt',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'lease/skip-check-after-stall',
+    rule: 'B3.14',
+    breaks: 'The lease is not checked after a process stall.',
+    patches: [
+      {
+        file: 'broker/cluster/core/membership.ts',
+        find: 'const effects = checkLease(state, nowMs);',
+        replace: 'const effects: MembershipEffect[] = [];',
+      },
+    ],
+  },
+  {
+    name: 'lease/follow-deposed-controller',
+    rule: 'B3.5',
+    breaks: 'A broker follows a controller of an earlier term.',
+    patches: [
+      {
+        file: 'broker/cluster/core/membership.ts',
+        find: '&& response.term >= state.term',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'lease/accept-late-registration',
+    rule: 'B3.9',
+    breaks: 'A late registration response changes the broker epoch.',
+    patches: [
+      {
+        file: 'broker/cluster/core/membership.ts',
+        find: "if (state.phase !== 'unregistered') return [];",
+        replace: '',
+      },
+    ],
+  },
+];

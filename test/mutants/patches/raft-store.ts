@@ -1,0 +1,59 @@
+/** Mutants of recovery of the Raft log and snapshot from disk. */
+import type { Mutant } from '../patch.ts';
+
+export const raftStoreMutants: readonly Mutant[] = [
+  {
+    name: 'raft-store/load-corrupt-snapshot',
+    rule: 'B4.11',
+    breaks: 'A snapshot is restored without checking its length and checksum.',
+    patches: [
+      {
+        file: 'controller/raft/store.ts',
+        find: 'data.length === head.bytes && crc32c(data) === head.checksum',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'raft-store/keep-gap-before-snapshot',
+    rule: 'B4.11',
+    breaks: 'A log that ends before the snapshot is kept, which leaves a gap.',
+    patches: [{ file: 'controller/raft/store.ts', find: 'last >= covered.index', replace: 'true' }],
+  },
+  {
+    name: 'raft-store/skip-damage-marker',
+    rule: 'B4.12',
+    breaks: 'A log that lost entries is not marked as damaged.',
+    patches: [
+      {
+        file: 'controller/raft/store.ts',
+        find: 'isDamaged ? withDamage(hard, lostTo) : hard',
+        replace: 'hard',
+      },
+    ],
+  },
+  {
+    name: 'raft-store/ignore-recorded-end',
+    rule: 'B4.15',
+    breaks: 'A log that ends before its recorded last index is considered intact.',
+    patches: [
+      {
+        file: 'controller/raft/store.ts',
+        find: 'Math.max(recordedTo, durableTo, coveredTo)',
+        replace: 'Math.max(last, durableTo, coveredTo)',
+      },
+    ],
+  },
+  {
+    name: 'raft-store/trust-stale-bounds',
+    rule: 'B4.15',
+    breaks: 'A stale bounds row truncates entries that later rows show to be durable.',
+    patches: [
+      {
+        file: 'controller/raft/store.ts',
+        find: 'Math.max(recordedTo, durableTo, coveredTo)',
+        replace: 'Math.max(recordedTo, coveredTo)',
+      },
+    ],
+  },
+];

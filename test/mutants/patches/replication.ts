@@ -1,0 +1,498 @@
+/** Mutants of partition replication: leaders, followers, the ISR and the high watermark. */
+import type { Mutant } from '../patch.ts';
+
+export const replicationMutants: readonly Mutant[] = [
+  {
+    name: 'replication/keep-role-during-election',
+    rule: '6.5',
+    breaks: 'A replica keeps working under the old epoch after its election report.',
+    patches: [
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: "leaveRole(state, effects); state.role = { kind: 'electing', epoch, electionReportLimit: limit };",
+        replace: '',
+      },
+      {
+        file: 'broker/replication/core/follower.ts',
+        find: 'if (state.metadata?.leaderEpoch !== role.epoch) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/report-flush-during-election',
+    rule: '6.5',
+    breaks: 'A follower reports a flush to the old leader after its election report.',
+    patches: [
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: "leaveRole(state, effects); state.role = { kind: 'electing', epoch, electionReportLimit: limit };",
+        replace: "if (state.role.kind !== 'follower') { $& }",
+      },
+    ],
+  },
+  {
+    name: 'replication/report-last-record-epoch',
+    rule: '6.5',
+    breaks: 'An election report carries the epoch of the last record, not the verified epoch.',
+    patches: [
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: 'brokerEpoch: state.brokerEpoch, verifiedEpoch: state.verifiedEpoch',
+        replace: `brokerEpoch: state.brokerEpoch, verifiedEpoch:
+          state.log.history.findLast((entry) => entry.startOffset < state.log.stored)?.epoch
+          ?? state.verifiedEpoch`,
+      },
+    ],
+  },
+  {
+    name: 'replication/verify-epoch-early',
+    rule: '6.5',
+    breaks: 'A replica verifies an epoch before it has stored up to the epoch start.',
+    patches: [
+      {
+        file: 'broker/replication/core/verified-epoch.ts',
+        find: 'if (state.log.stored < epochStart) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/count-unverified-replicas',
+    rule: '6.5',
+    breaks: 'Replicas count towards acknowledgements before they have verified the epoch.',
+    patches: [
+      {
+        file: 'broker/replication/core/follower.ts',
+        find: 'isVerified ? log.stored : undefined',
+        replace: 'log.stored',
+      },
+      {
+        file: 'broker/replication/core/progress.ts',
+        find: 'if (storedEnd < role.epochStart) return;',
+        replace: '',
+      },
+      {
+        file: 'broker/replication/core/watermark.ts',
+        find: 'isVerified ? state.log.stored : undefined',
+        replace: 'state.log.stored',
+      },
+    ],
+  },
+  {
+    name: 'replication/shrink-semi-sync-set-early',
+    rule: '6.5',
+    breaks: 'The semi-sync set shrinks before enough remaining members hold the records.',
+    patches: [
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'countIsrHolders(state, leader, leader.semiSync.acknowledgedEnd) >= needed',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'replication/ack-without-semi-sync-set',
+    rule: '6.5',
+    breaks: 'Semi-sync writes are acknowledged without a committed semi-sync set.',
+    patches: [
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: "isRequested ? 'open' : undefined",
+        replace: 'undefined',
+      },
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'if (!committed.semiSyncMembers.includes(node)) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/count-proposed-isr-member',
+    rule: '6.5',
+    breaks: 'Semi-sync acknowledgements count a replica that is only proposed for the ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'const candidate of committed.isr',
+        replace: 'const candidate of pending?.maximalIsr ?? committed.isr',
+      },
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'leader.committed.isr) { const stored = memberEnd(',
+        replace: 'leader.pending?.maximalIsr ?? $&',
+      },
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'if (!committed.semiSyncMembers.includes(node)) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/ack-while-closing-semi-sync-set',
+    rule: '6.5',
+    breaks: 'Semi-sync writes are acknowledged while the set is being closed.',
+    patches: [
+      {
+        file: 'broker/replication/core/semi-sync.ts',
+        find: 'if (pending?.mayClose === true) return offset(0);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/propose-without-broker-epochs',
+    rule: 'B3.3',
+    breaks: 'ISR proposals omit broker epochs, so a restarted broker joins on old progress.',
+    patches: [
+      {
+        file: 'broker/replication/core/proposals.ts',
+        find: 'if (node === state.self) return state.brokerEpoch;',
+        replace: 'return brokerEpoch(0);',
+      },
+    ],
+  },
+  {
+    name: 'replication/join-without-acked-records',
+    rule: 'B3.4',
+    breaks: 'A follower joins the ISR without records that were acknowledged at semi-sync.',
+    patches: [
+      {
+        file: 'broker/replication/core/joining.ts',
+        find: 'if (storedEnd < joinsAt) continue;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/join-below-watermark',
+    rule: 'B3.4',
+    breaks: 'A follower joins the ISR below the high watermark.',
+    patches: [
+      {
+        file: 'broker/replication/core/joining.ts',
+        find: 'requiredEnd = Math.max(state.watermark, leader.epochStart)',
+        replace: 'requiredEnd = 0',
+      },
+    ],
+  },
+  {
+    name: 'replication/ignore-maximal-isr',
+    rule: 'B1.1',
+    breaks: 'The high watermark does not wait for proposed ISR members.',
+    patches: [
+      {
+        file: 'broker/replication/core/watermark.ts',
+        find: 'pending?.maximalIsr ?? committed.isr',
+        replace: 'committed.isr',
+      },
+    ],
+  },
+  {
+    name: 'replication/advance-watermark-below-min-isr',
+    rule: 'B1.2',
+    breaks: 'The high watermark advances below min ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/watermark.ts',
+        find: 'if (committed.isr.length < minIsr) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/lower-watermark',
+    rule: 'B1.7',
+    breaks: 'The high watermark decreases within an epoch.',
+    patches: [
+      {
+        file: 'broker/replication/core/watermark.ts',
+        find: 'reached <= state.watermark',
+        replace: 'reached === state.watermark',
+      },
+    ],
+  },
+  {
+    name: 'replication/count-stale-stream',
+    rule: 'B1.3',
+    breaks: 'The leader counts reports from an earlier stream or incarnation.',
+    patches: [
+      {
+        file: 'broker/replication/core/progress.ts',
+        find: '|| !isCurrentStream(progress, reported)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/ignore-divergence',
+    rule: 'B2.3',
+    breaks: 'Replication starts although the follower log has diverged.',
+    patches: [
+      {
+        file: 'broker/replication/core/progress.ts',
+        find: "agreement.kind === 'diverged'",
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/accept-reassigned-follower',
+    rule: 'B3.16',
+    breaks: 'A follower joins the ISR with a log that it is about to delete.',
+    patches: [
+      {
+        file: 'broker/replication/core/progress.ts',
+        find: 'mayDeleteItsLog(role, opened)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/lead-while-truncating',
+    rule: 'B2.8',
+    breaks: 'A new leader replicates records that it is still truncating.',
+    patches: [
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: '!state.log.isTruncating',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'replication/resume-epoch-after-restart',
+    rule: '6.3',
+    breaks: 'A restarted leader resumes its old epoch.',
+    patches: [
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: 'epoch > state.forfeitedEpoch',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'replication/abandon-requests-on-step-down',
+    rule: 'B1.11',
+    breaks: 'Pending produce requests get no response when the leader steps down.',
+    patches: [
+      {
+        file: 'broker/replication/core/leader.ts',
+        find: "failAll(leader, 'LEADERSHIP_LOST', effects);",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/ack-duplicate-immediately',
+    rule: 'B6.2',
+    breaks: 'A duplicate batch is acknowledged before it meets its acks level.',
+    patches: [
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: 'awaitAcks(state, produce, range, effects);',
+        replace:
+          'return acknowledge(state, { token, ...range, isDuplicate: true }, false, effects);',
+      },
+    ],
+  },
+  {
+    name: 'replication/reject-before-deduplicating',
+    rule: '6.9',
+    breaks: 'A duplicate batch is rejected as not written.',
+    patches: [
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: "if (verdict.kind === 'duplicate')",
+        replace: "if (verdict.kind === 'duplicate' && !checkProduce(state, role, produce))",
+      },
+    ],
+  },
+  {
+    name: 'replication/append-below-min-isr',
+    rule: 'B1.6',
+    breaks: 'An acks=all batch is appended below min ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: 'leader.committed.isr.length < minIsr',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/keep-waiting-below-min-isr',
+    rule: 'B1.6',
+    breaks: 'Pending acks=all requests do not fail when the ISR shrinks below min ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/leader.ts',
+        find: "failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/skip-epoch-history',
+    rule: 'B1.9',
+    breaks: 'Records are appended under an epoch that is missing from the epoch history.',
+    patches: [
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: 'lastEpoch(log) !== leader.epoch',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/truncate-below-watermark',
+    rule: 'B2.7',
+    breaks: 'A follower truncates below its high watermark instead of halting.',
+    patches: [
+      {
+        file: 'broker/replication/core/follower.ts',
+        find: 'point < watermark && !mayHaveMissedLoss(state, role)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/apply-stale-metadata',
+    rule: 'B3.5',
+    breaks: 'Metadata and controller responses with an older partition epoch are applied.',
+    patches: [
+      {
+        file: 'broker/replication/core/leader.ts',
+        find: 'response.partitionEpoch <= committed.partitionEpoch',
+        replace: 'false',
+      },
+      {
+        file: 'broker/replication/core/roles.ts',
+        find: 'metadata.partitionEpoch < before.partitionEpoch',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/count-leader-stall-as-lag',
+    rule: 'B3.6',
+    breaks: 'A stall of the leader counts as follower lag.',
+    patches: [
+      {
+        file: 'broker/replication/core/leader.ts',
+        find: 'leader.nowMs = tick.nowMs; leader.servedMs += tick.ableToServeMs;',
+        replace: 'leader.servedMs += tick.nowMs - leader.nowMs; leader.nowMs = tick.nowMs;',
+      },
+    ],
+  },
+  {
+    name: 'replication/keep-disconnected-follower',
+    rule: 'B3.6',
+    breaks: 'A follower without a replication stream stays in the ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/lag.ts',
+        find: "if (progress.phase === 'closed') continue;",
+        replace: '',
+      },
+      {
+        file: 'broker/replication/core/lag.ts',
+        find: "progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end) return 0;",
+        replace: '(progress.storedEnd ?? -1) >= state.log.end) return 0;',
+      },
+    ],
+  },
+  {
+    name: 'replication/ack-without-lease',
+    rule: 'B3.14',
+    breaks: 'Writes at acks=leader and acks=none succeed without the broker lease.',
+    patches: [
+      {
+        file: 'broker/replication/core/leader.ts',
+        find: "failQueue(state.role.waiting.leader, 'LEASE_LOST', effects);",
+        replace: '',
+      },
+      { file: 'broker/replication/core/produce.ts', find: '!isLeaseHeld', replace: 'false' },
+    ],
+  },
+  {
+    name: 'replication/yield-without-acked-records',
+    rule: 'B3.20',
+    breaks: 'A leader yields to a replica that lacks acknowledged records.',
+    patches: [
+      {
+        file: 'broker/replication/core/leadership-transfer.ts',
+        find: 'Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd)',
+        replace: 'watermark',
+      },
+    ],
+  },
+  {
+    name: 'replication/serve-stale-latest-offset',
+    rule: 'B1.8',
+    breaks: 'A new leader returns a latest offset below one that clients have seen.',
+    patches: [
+      {
+        file: 'broker/replication/core/reading.ts',
+        find: 'isStale ? undefined : state.watermark',
+        replace: 'state.watermark',
+      },
+    ],
+  },
+  {
+    name: 'replication/read-above-watermark',
+    rule: 'B1.10',
+    breaks: 'Consumers read up to the log end offset.',
+    patches: [
+      {
+        file: 'broker/replication/core/reading.ts',
+        find: 'if (request.offset < watermark)',
+        replace: 'if (request.offset < log.end)',
+      },
+      {
+        file: 'broker/replication/core/reading.ts',
+        find: 'upTo: watermark',
+        replace: 'upTo: log.end',
+      },
+    ],
+  },
+  {
+    name: 'replication/ignore-truncated-position',
+    rule: 'B6.8',
+    breaks: 'A consumer continues from a position that was truncated.',
+    patches: [
+      {
+        file: 'broker/replication/core/reading.ts',
+        find: "if (lost !== undefined) return { kind: 'position-lost', divergedAt: lost };",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'replication/ignore-session-token',
+    rule: '6.10',
+    breaks: 'A replica serves a read although it is behind the session token.',
+    patches: [
+      {
+        file: 'broker/replication/core/reading.ts',
+        find: 'request.token.offset > watermark',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'replication/skip-linearizable-wait',
+    rule: '6.7',
+    breaks: 'A linearizable read misses writes acknowledged above the high watermark.',
+    patches: [
+      {
+        file: 'broker/api/fetch/leadership-prover.ts',
+        find: 'leadership.epoch === request.leaderEpoch ? request.logEnd : leadership.epochStart',
+        replace: 'leadership.epochStart',
+      },
+    ],
+  },
+];

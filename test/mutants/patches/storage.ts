@@ -1,0 +1,449 @@
+/** Mutants of partition logs: truncation, flushing, recovery and producer state. */
+import type { Mutant } from '../patch.ts';
+
+export const storageMutants: readonly Mutant[] = [
+  {
+    name: 'storage/keep-truncated-epochs',
+    rule: 'B2.6',
+    breaks: 'Truncation leaves the epoch history unchanged.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'this.#setEpochs(truncateEpochs(this.epochs, end.offset));',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/keep-truncated-producers',
+    rule: 'B2.6',
+    breaks: 'Truncation leaves the in-memory producer state unchanged.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'await this.#replayProducers(segments, end.offset).catch(() => undefined)',
+        replace: 'this.#producers',
+      },
+    ],
+  },
+  {
+    name: 'storage/keep-truncated-snapshots',
+    rule: 'B2.6',
+    breaks: 'Truncation keeps producer snapshots above the new log end offset.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'changes.truncateProducers(this.key, end.offset);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/truncate-without-intent',
+    rule: 'B2.8',
+    breaks: 'Files are truncated before the intent to truncate is durable.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'metadata.isTruncating = true; await this.saveMetadata(changes);',
+        replace: '',
+      },
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'isTruncating = false; await this.saveMetadata(new LogChanges());',
+        replace: 'isTruncating = false; await this.saveMetadata(changes);',
+      },
+    ],
+  },
+  {
+    name: 'storage/abandon-interrupted-truncation',
+    rule: 'B2.8',
+    breaks: 'Recovery does not finish a truncation that a crash interrupted.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: 'known.isTruncating && !input.hadMissingFiles',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'storage/delete-above-watermark',
+    rule: 'B2.11',
+    breaks: 'Retention deletes records above the high watermark.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'nowMs), highWatermark: this.highWatermark',
+        replace: 'nowMs), highWatermark: this.#logEndOffset',
+      },
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'if (to > highWatermark)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'storage/compact-above-watermark',
+    rule: 'B2.11',
+    breaks: 'Compaction processes records above the high watermark.',
+    patches: [
+      {
+        file: 'broker/storage/cleaner/log-compactor.ts',
+        find: 'Math.min(log.highWatermark, this.#highWatermark)',
+        replace: 'log.logEndOffset',
+      },
+    ],
+  },
+  {
+    name: 'storage/ignore-verified-end',
+    rule: '6.6',
+    breaks: 'A log that lost verified records is not marked as damaged.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: 'tail.end.offset < (known.verifiedEnd ?? 0)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'storage/treat-corruption-as-torn-write',
+    rule: 'B4.15',
+    breaks: 'Corruption that is followed by valid batches is treated as a torn write.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/tail-verdict.ts',
+        find: 'if (hasLaterBatch) continue;',
+        replace: 'continue;',
+      },
+    ],
+  },
+  {
+    name: 'storage/truncate-before-marking-damage',
+    rule: 'B4.15',
+    breaks: 'Recovery truncates corrupt bytes before it has recorded the damage.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: "verdict === 'damaged' && isMetadataIntact",
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'storage/ignore-short-write',
+    rule: 'B5.1',
+    breaks: 'A short write is treated as complete.',
+    patches: [
+      {
+        file: 'broker/storage/segment/segment.ts',
+        find: 'writeAll(this.#lease.handle, group.buffers, this.#bytes, group.bytes)',
+        replace: 'this.#lease.handle.write(group.buffers, this.#bytes)',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-segment-sync',
+    rule: 'S24',
+    breaks: 'Written bytes count as stored without a sync of the segment file.',
+    patches: [
+      {
+        file: 'broker/storage/flush/unflushed-files.ts',
+        find: 'for (const { segment } of flushed) await segment.sync();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-journal-sync',
+    rule: 'S24',
+    breaks: 'Journalled bytes count as stored without a sync of the journal.',
+    patches: [
+      {
+        file: 'broker/storage/flush/flush-journal.ts',
+        find: 'await file.handle.sync();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-directory-sync',
+    rule: 'B5.1',
+    breaks: 'A new segment counts as flushed before its directory entry is.',
+    patches: [
+      {
+        file: 'broker/storage/flush/unflushed-files.ts',
+        find: 'if (hadNewFile)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'storage/retry-failed-flush',
+    rule: 'B5.2',
+    breaks: 'A failed flush is retried.',
+    patches: [
+      {
+        file: 'broker/storage/flush/unflushed-files.ts',
+        find: 'this.#context.onFatal(error); throw error;',
+        replace: 'return this.#flushOnce();',
+      },
+    ],
+  },
+  {
+    name: 'storage/trust-page-cache',
+    rule: 'B5.2',
+    breaks: 'Recovery does not rewrite pages whose flush may have failed.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: 'bytesBelow(file, known.recoveryPoint)',
+        replace: 'file.bytes',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-free-space-check',
+    rule: 'B5.3',
+    breaks: 'Appends are accepted although the disk is full.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'space.hasSpace(bytes)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'storage/keep-partial-write',
+    rule: 'B5.3',
+    breaks: 'The bytes of a failed write stay in the segment.',
+    patches: [
+      {
+        file: 'broker/storage/segment/segment.ts',
+        find: 'await this.#lease?.handle.truncate(this.#bytes);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-read-checksums',
+    rule: 'B5.4',
+    breaks: 'Batches are served from disk without verifying their checksums.',
+    patches: [
+      {
+        file: 'broker/storage/log/log-reader.ts',
+        find: "crcMatches(chunk, header) ? checkEpoch(header, epochs) : 'checksum mismatch'",
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-read-offset-check',
+    rule: 'B5.8',
+    breaks: 'A batch is served although its offset does not continue the log.',
+    patches: [
+      {
+        file: 'broker/storage/log/log-reader.ts',
+        find: '{ nextOffset, epoch, checkCrc: false }',
+        replace: '{ nextOffset: undefined, epoch, checkCrc: false }',
+      },
+    ],
+  },
+  {
+    name: 'storage/verify-last-segment-only',
+    rule: 'B5.5',
+    breaks: 'Recovery verifies checksums only in the last segment.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: 'checkCrc: true',
+        replace: 'checkCrc: file === files.at(-1)',
+      },
+    ],
+  },
+  {
+    name: 'storage/checkpoint-without-flush',
+    rule: 'B5.5',
+    breaks: 'The recovery point advances over unflushed bytes.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'await (flushLimit?.run(flush) ?? flush());',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-recovery-sync',
+    rule: 'B5.5',
+    breaks: 'Recovered bytes count as stored without a sync.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/log-recovery.ts',
+        find: 'for (const file of tail.scanned) await syncFile(context, file);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/reuse-torn-journal-sequence',
+    rule: 'B5.5',
+    breaks: 'The sequence number of a torn journal block is reused.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/journal-redo.ts',
+        find: 'sequencesSkippedAfterDamage : 1',
+        replace: 'sequencesSkippedAfterDamage : 0',
+      },
+    ],
+  },
+  {
+    name: 'storage/free-journal-file-early',
+    rule: 'B5.5',
+    breaks: 'A journal file is reused before its logs are flushed.',
+    patches: [
+      {
+        file: 'broker/storage/flush/flush-journal.ts',
+        find: 'newestFirst = [...logs].reverse()',
+        replace: 'newestFirst = []',
+      },
+    ],
+  },
+  {
+    name: 'storage/keep-journal-floor',
+    rule: 'B5.5',
+    breaks: 'Journal blocks are overwritten while recovery still expects them.',
+    patches: [
+      {
+        file: 'broker/storage/flush/flush-journal.ts',
+        find: 'await this.#options.store.commit(new LogChanges().journalFloor(this.#oldestNeeded()));',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/ignore-journal-fence',
+    rule: 'B5.5',
+    breaks: 'Recovery redoes journal blocks of a truncated or deleted log.',
+    patches: [
+      {
+        file: 'broker/storage/recovery/journal-redo.ts',
+        find: 'header.sequence < metadata.journalFence',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'storage/journal-idle-log',
+    rule: 'B5.5',
+    breaks: 'A log that is marked idle writes to the journal, where recovery skips it.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'this.#activeFlag = undefined; this.#writer.detach();',
+        replace: 'this.#activeFlag = undefined;',
+      },
+    ],
+  },
+  {
+    name: 'storage/overwrite-file-in-place',
+    rule: 'B5.6',
+    breaks: 'Small metadata files are overwritten in place instead of replaced atomically.',
+    patches: [
+      {
+        file: 'broker/storage/checked-file.ts',
+        find: "fs.open(tempPath, 'create')",
+        replace: "fs.open(path, 'create')",
+      },
+      {
+        file: 'broker/storage/checked-file.ts',
+        find: 'await fs.rename(tempPath, path);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'storage/ignore-hung-disk',
+    rule: 'B5.9',
+    breaks: 'A node waits forever for a disk that does not respond.',
+    patches: [
+      { file: 'broker/storage/log-context.ts', find: 'onDead: (ms) => {', replace: '$& return;' },
+    ],
+  },
+  {
+    name: 'storage/remember-one-batch',
+    rule: 'B6.2',
+    breaks: 'Only the last batch of a producer is remembered for deduplication.',
+    patches: [
+      {
+        file: 'broker/storage/core/producer-state.ts',
+        find: 'continuesSequence(before, batch)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'storage/accept-sequence-gap',
+    rule: 'B6.3',
+    breaks: 'A batch with an out-of-order sequence is appended.',
+    patches: [
+      {
+        file: 'broker/storage/core/producer-state.ts',
+        find: 'return checkSequence(entry.batches(), batch);',
+        replace: `const verdict = checkSequence(entry.batches(), batch);
+          return verdict.kind === 'reject' ? append : verdict;`,
+      },
+    ],
+  },
+  {
+    name: 'storage/accept-fenced-producer',
+    rule: 'B6.3',
+    breaks: 'A batch from an earlier producer epoch is appended.',
+    patches: [
+      {
+        file: 'broker/storage/core/producer-state.ts',
+        find: "reject('PRODUCER_FENCED')",
+        replace: 'append',
+      },
+    ],
+  },
+  {
+    name: 'storage/accept-unknown-producer',
+    rule: 'B6.3',
+    breaks: 'An unknown producer starts at a sequence other than 0.',
+    patches: [
+      {
+        file: 'broker/storage/core/producer-state.ts',
+        find: "reject('UNKNOWN_PRODUCER')",
+        replace: 'append',
+      },
+    ],
+  },
+  {
+    name: 'storage/skip-producer-replay',
+    rule: 'B6.4',
+    breaks: 'Producer state omits the batches after its last snapshot.',
+    patches: [
+      {
+        file: 'broker/storage/log/producer-replay.ts',
+        find: 'if (from >= end) return state;',
+        replace: 'return state;',
+      },
+    ],
+  },
+  {
+    name: 'storage/forget-producers-on-retention',
+    rule: 'B6.4',
+    breaks: 'Producers are forgotten when their batches are deleted.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'store.latestSnapshotEnd(this.key, this.highWatermark) >= end',
+        replace: 'true',
+      },
+    ],
+  },
+];
