@@ -17,6 +17,7 @@ import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
 const readMs = 20_000;
+const repairMs = 30_000;
 
 /** The contents of one replica. */
 interface ReadLog {
@@ -28,6 +29,7 @@ interface ReadLog {
 
 /** Throws the first difference that it finds. */
 export async function auditReplicas(cluster: SimCluster, clients: ClusterClients): Promise<void> {
+  await repairLatentDamage(cluster);
   const { seen } = clients;
   // If any partition is halted, writes to the others may still be in flight.
   const isHalted = cluster.partitions().some(({ state }) => cluster.hasHalted(state));
@@ -81,6 +83,26 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
     }
     if (!isHalted) expectEqual(partitionKey, logs);
   }
+}
+
+/**
+ * A run can end before the scrubber reaches injected corruption. Reading the damaged disks exposes
+ * it, and the brokers then get `repairMs` to repair it. Anything left fails the audit.
+ */
+async function repairLatentDamage(cluster: SimCluster): Promise<void> {
+  const { time } = cluster.world;
+  const reads = cluster.brokers
+    .filter((node) => node.hasDamagedDisk)
+    .flatMap(({ id }) =>
+      cluster
+        .partitions()
+        .map(({ topic, state }) => cluster.replica(id, topic.topicId, state.partition)),
+    )
+    .filter((driver) => driver !== undefined)
+    .map((driver) => readRecords(driver, driver.highWatermark, new DerivedStateChecker()));
+  if (reads.length === 0) return;
+  const results = await time.complete(Promise.allSettled(reads), readMs);
+  if (results.some(({ status }) => status === 'rejected')) await time.advance(repairMs);
 }
 
 /** Checks that replicas are identical above the highest log start offset. */
