@@ -1,9 +1,9 @@
 /** `npm run -s bench -- <name> [--quick] [--json] [--data <path>]` */
-import { parseBenchArguments } from './harness/arguments.ts';
-import type { Bench } from './harness/bench.ts';
-import { runBench } from './harness/run.ts';
 
-/** Every bench, loaded when it is asked for. */
+import type { Bench } from './harness/bench.ts';
+import { parseBenchArguments, runBench } from './harness/run.ts';
+
+/** The benchmarks by name, imported on demand. */
 const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   codec: async () => (await import('./codec/bench.ts')).codecBench,
   compare: async () => (await import('./compare/bench.ts')).compareBench,
@@ -31,12 +31,12 @@ async function main(): Promise<number> {
 
 function usage(name: string | undefined, isHelp: boolean): number {
   const lines = [
-    ...(name === undefined ? [] : [`no bench is called ${name}`]),
+    ...(name === undefined ? [] : [`unknown benchmark "${name}"`]),
     'usage: npm run -s bench -- <name> [--quick] [--json] [--data <path>]',
     `names: ${Object.keys(benches).join(' ')}`,
-    '--quick  fewer samples, the same keys',
-    '--json   one object on standard output',
-    '--data   where the data goes: a real disk (default bench/results/data)',
+    '--quick  Take fewer samples.',
+    '--json   Print the report as one JSON object.',
+    '--data   Data directory, which must be on a real disk (default: bench/results/data).',
   ];
   process.stderr.write(`${lines.join('\n')}\n`);
   return isHelp ? 0 : 2;
@@ -44,8 +44,8 @@ function usage(name: string | undefined, isHelp: boolean): number {
 
 function explain(bench: Bench): number {
   const goals = bench.goals.map(({ key, goal, meaning }) => {
-    const asked = 'atLeast' in goal ? `>= ${goal.atLeast}` : `<= ${goal.atMost}`;
-    return `  ${key} ${asked}  ${meaning}`;
+    const target = 'atLeast' in goal ? `>= ${goal.atLeast}` : `<= ${goal.atMost}`;
+    return `  ${key} ${target}  ${meaning}`;
   });
   process.stderr.write(`${[`${bench.name}: ${bench.purpose}`, ...goals].join('\n')}\n`);
   return 0;

@@ -1,17 +1,16 @@
 /**
- * Encoding and decoding of record batches against the codecs inside two Kafka clients, on the same
- * records and with the same bytes as the result: the checksums of all three must agree.
+ * Compares record batch encoding and decoding with the codecs of two Kafka clients. All three get
+ * the same records and must produce the same checksums.
  */
 import type { Bench, BenchContext, BenchOutcome, Goal } from '../harness/bench.ts';
 import { randomPayloads } from '../harness/payload.ts';
-import { interleave, type Rounds, ratios, strongest } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
+import { interleave, median, type Rounds, ratios, strongest } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
-import { type ContenderName, contenderNames, type SampleRecord } from './contender.ts';
+import { type ContenderName, contenderNames, type SampleRecord } from './contenders.ts';
 import { peerVersion } from './peer-codecs.ts';
-import type { MeasureRequest, PrepareRequest, WorkerAnswer } from './worker.ts';
+import type { CodecResponse, MeasureRequest, PrepareRequest } from './worker.ts';
 
-type CodecWorker = Worker<PrepareRequest | MeasureRequest, WorkerAnswer>;
+type CodecWorker = Worker<PrepareRequest | MeasureRequest, CodecResponse>;
 type Workers = Readonly<Record<ContenderName, CodecWorker>>;
 
 const sizes = [
@@ -25,24 +24,24 @@ const headerKey = 'trace-id';
 const headerValueBytes = 16;
 
 /**
- * Like against like: the peers write a checksum and never look at one, so ours is measured writing it
- * and reading without a look at it. Highwater's client does look: that figure stands beside.
+ * The Highwater variant that does the same work as the peers, which write a CRC but never verify
+ * it. The real client does verify it, so that figure is reported too.
  */
-const alike = { encode: 'ours', decode: 'ours-without-crc' } as const;
+const comparableVariant = { encode: 'ours', decode: 'ours-without-crc' } as const;
 
 const goals: readonly Goal[] = operations.flatMap((operation) =>
   sizes.map(({ name }) => ({
     key: `${operation}_${name}_vs_best_peer`,
     goal: { atLeast: 2 },
     meaning: `records/s ÷ the faster of kafkajs and @platformatic/kafka${
-      operation === 'decode' ? ', all without looking at the checksum' : ''
+      operation === 'decode' ? ', all without CRC verification' : ''
     }`,
   })),
 );
 
 export const codecBench: Bench = {
   name: 'codec',
-  purpose: 'encodes and decodes record batches, against the codecs of two Kafka clients',
+  purpose: 'Record batch encoding and decoding, compared with two Kafka client libraries.',
   goals,
   run: runCodec,
 };
@@ -64,7 +63,7 @@ async function runCodec(context: BenchContext): Promise<BenchOutcome> {
         context.progress(key);
         const rounds = await measure(context, workers, operation);
         const best = strongest(rounds, peers);
-        const quotients = ratios(rounds[alike[operation]], rounds[best]);
+        const quotients = ratios(rounds[comparableVariant[operation]], rounds[best]);
         figures[`${key}_vs_best_peer`] = median(quotients);
         samples[`${key}_vs_best_peer`] = quotients;
         if (operation === 'decode') {
@@ -73,7 +72,7 @@ async function runCodec(context: BenchContext): Promise<BenchOutcome> {
           samples[`${key}_with_crc_vs_best_peer`] = checked;
         }
         for (const name of contenderNames) {
-          if (operation === 'encode' && name === 'ours-without-crc') continue; // Writing has one form.
+          if (operation === 'encode' && name === 'ours-without-crc') continue; // Encodes exactly like `ours`.
           figures[`${key}_${name}_records_per_s`] = median(rounds[name]);
           samples[`${key}_${name}_records_per_s`] = rounds[name];
         }
@@ -85,7 +84,7 @@ async function runCodec(context: BenchContext): Promise<BenchOutcome> {
   return { figures, samples, parity: parity() };
 }
 
-/** Gives all workers the same records; the batches that they make of them must be the same bytes. */
+/** Sends the same records to every worker and checks that they encode identical batches. */
 async function prepare(
   context: BenchContext,
   workers: Workers,
@@ -93,7 +92,7 @@ async function prepare(
 ): Promise<void> {
   const checksums: number[] = [];
   for (const name of contenderNames) {
-    checksums.push((await workers[name].ask({ kind: 'prepare', records })).checksum);
+    checksums.push((await workers[name].call({ kind: 'prepare', records })).checksum);
   }
   expectSame(context, 'the encoded batches', checksums);
 }
@@ -108,14 +107,14 @@ async function measure(
   const contenders = contenderNames.map((name) => ({
     name,
     async measure(): Promise<number> {
-      const answer = await workers[name].ask({ kind, millis });
-      checksums.set(name, answer.checksum);
-      return answer.recordsPerS;
+      const response = await workers[name].call({ kind, millis });
+      checksums.set(name, response.checksum);
+      return response.recordsPerS;
     },
   }));
-  await interleave(2, contenders); // The compiler settles first.
+  await interleave(2, contenders); // JIT warm-up.
   const rounds = await interleave(context.isQuick ? 5 : 11, contenders);
-  expectSame(context, `what ${kind} gives`, [...checksums.values()]);
+  expectSame(context, `the ${kind} results`, [...checksums.values()]);
   return rounds;
 }
 
@@ -143,14 +142,14 @@ function parity(): BenchOutcome['parity'] {
   return {
     kafkajs: peerVersion('kafkajs'),
     platformatic: peerVersion('@platformatic/kafka'),
-    record: `value 100 or 1000 random bytes, key ${keyBytes}, header ${headerKey} of ${headerValueBytes}`,
+    record: `100 or 1000 B random value, ${keyBytes} B key, ${headerValueBytes} B ${headerKey} header`,
     batch: sizes.map(({ name, records }) => `${records} records of ${name}`),
     compression: 'none',
     encode: 'one contiguous batch with its CRC-32C, byte-identical for all three',
     decode:
-      'every key, value, header and timestamp. Neither peer looks at the CRC when it reads, so decode_*_vs_best_peer leaves ours out as well; decode_*_with_crc_vs_best_peer is ours with it, as our client reads',
+      'reads every key, value, header and timestamp. Neither peer verifies the CRC, so decode_*_vs_best_peer skips it too; decode_*_with_crc_vs_best_peer verifies it, as the Highwater client does',
     structure:
-      'ours checks the structure of every record before the first is given out, in both forms',
-    processes: 'one for each contender, one at work at a time',
+      'Highwater validates the structure of every record before returning the first, with or without the CRC check',
+    processes: 'one per contender, run one at a time',
   };
 }

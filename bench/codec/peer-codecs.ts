@@ -1,6 +1,6 @@
 /**
- * The record codecs inside kafkajs and @platformatic/kafka, typed as far as they are called here.
- * These are internal modules; the exact versions are pinned.
+ * Loads the record codecs of kafkajs and @platformatic/kafka, with types for the parts used here.
+ * They are internal modules, so both packages are pinned to exact versions.
  */
 import { createRequire } from 'node:module';
 

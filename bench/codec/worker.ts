@@ -1,11 +1,10 @@
-/** One contender in a process of its own: prepares once, then measures what it is told. */
+/** Worker process that runs the codec named by its first argument. */
 
 import { layout } from '../../proto/records/batch-layout.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { serveWorker } from '../harness/worker.ts';
-import type { CodecContender, SampleRecord } from './contender.ts';
-import { oursContender } from './ours.ts';
-import { kafkajsContender, platformaticContender } from './peers.ts';
+import type { CodecContender, SampleRecord } from './contenders.ts';
+import { kafkajsContender, oursContender, platformaticContender } from './contenders.ts';
 
 export interface PrepareRequest {
   readonly kind: 'prepare';
@@ -17,9 +16,9 @@ export interface MeasureRequest {
   readonly millis: number;
 }
 
-export interface WorkerAnswer {
+export interface CodecResponse {
   readonly recordsPerS: number;
-  /** Of the bytes written or of the records read: equal for all contenders. */
+  /** Checksum of the encoded bytes or decoded records. Must match across contenders. */
   readonly checksum: number;
 }
 
@@ -27,7 +26,7 @@ const contender = await makeContender(process.argv[2] ?? '');
 let recordCount = 0;
 let batch: Buffer = Buffer.alloc(0);
 
-serveWorker(async (request: PrepareRequest | MeasureRequest): Promise<WorkerAnswer> => {
+serveWorker(async (request: PrepareRequest | MeasureRequest): Promise<CodecResponse> => {
   switch (request.kind) {
     case 'prepare':
       contender.prepare(request.records);
@@ -44,11 +43,11 @@ serveWorker(async (request: PrepareRequest | MeasureRequest): Promise<WorkerAnsw
   }
 });
 
-/** Repeats until the time is up; every repetition must give the same checksum. */
+/** Repeats `once` for `millis` ms. Every repetition must return the same checksum. */
 async function measure(
   millis: number,
   once: () => number | Promise<number>,
-): Promise<WorkerAnswer> {
+): Promise<CodecResponse> {
   globalThis.gc?.();
   const checksum = await once();
   const started = performance.now();
@@ -56,14 +55,15 @@ async function measure(
   let repetitions = 0;
   while (elapsed < millis) {
     const again = await once();
-    if (again !== checksum) throw new Error(`checksum ${again} after ${checksum}`);
+    if (again !== checksum)
+      throw new Error(`checksum changed between repetitions: ${checksum}, then ${again}`);
     repetitions++;
     elapsed = performance.now() - started;
   }
   return { recordsPerS: (repetitions * recordCount * 1000) / elapsed, checksum };
 }
 
-/** Of everything but what a leader writes. */
+/** Checksums a batch from its CRC field on, which skips the fields that a leader assigns. */
 function checksumOf(bytes: Buffer): number {
   return crc32c(bytes.subarray(layout.crc));
 }
@@ -79,6 +79,6 @@ async function makeContender(name: string): Promise<CodecContender> {
     case 'platformatic':
       return platformaticContender();
     default:
-      throw new Error(`no contender is called ${name}`);
+      throw new Error(`unknown codec contender "${name}"`);
   }
 }

@@ -1,24 +1,26 @@
-/** Highwater beside Kafka and NATS JetStream: the same loads, on the same machine, in turns. */
+/**
+ * Runs the same workloads on Highwater, Kafka and NATS JetStream on one machine. The rounds are too
+ * short to warm up Kafka's JVM, so the ratios overstate Highwater.
+ */
 import { type Bench, type BenchContext, type BenchOutcome, isGoalMet } from '../harness/bench.ts';
-import type { LatencyBucket } from '../harness/latency-buckets.ts';
-import { median } from '../harness/statistics.ts';
+import { median } from '../harness/rounds.ts';
 import { measureCeilings } from './ceilings.ts';
-import { compareConsuming, compareHalfLoad, compareMemory } from './duels.ts';
 import { compareFailover } from './failover.ts';
-import { goals } from './goals.ts';
-import { parityOf } from './parity.ts';
-import { type Plan, planOf } from './plan.ts';
-import { reasonOf } from './reasons.ts';
-import { writeReport } from './report.ts';
-import { bestOf, makeRows, type Row } from './rows.ts';
+import { explainMiss, goals, warmUpWarning } from './goals.ts';
+import { describeConditions } from './parity.ts';
+import { createPlan, type Plan } from './plan.ts';
+import { type Findings, writeReport } from './report.ts';
+import { bestMedian, makeRows, type Row } from './rows.ts';
+import { compareConsuming, compareHalfLoad, compareMemory } from './scenarios.ts';
 import { type Systems, startSystems } from './systems.ts';
 
 export const compareBench: Bench = {
   name: 'compare',
-  purpose: 'The same loads on Highwater, Apache Kafka and NATS JetStream, interleaved.',
+  purpose: `The same workloads on Highwater, Apache Kafka and NATS JetStream. ${warmUpWarning}`,
   goals,
   async run(context) {
-    const plan = planOf(context.isQuick);
+    context.progress(warmUpWarning);
+    const plan = createPlan(context.isQuick);
     const ceilings = await measureCeilings(context, plan);
     const systems = await startSystems({ ...context, directory: context.freshDirectory });
     try {
@@ -34,35 +36,28 @@ export const compareBench: Bench = {
   },
 };
 
-/** What a part of the comparison adds. */
-export interface Findings {
-  readonly figures: Record<string, number>;
-  readonly samples: Record<string, readonly number[]>;
-  readonly histograms: Record<string, readonly LatencyBucket[]>;
-}
-
 async function measure(context: BenchContext, plan: Plan, systems: Systems): Promise<BenchOutcome> {
   const found: Findings = { figures: {}, samples: {}, histograms: {} };
   const rows = makeRows(systems);
-  const { first, others } = plan.warmUpRoundsMax;
+  const { first, others } = plan.maxWarmUpRounds;
   for (const [at, row] of rows.entries())
-    await runRow(context, plan, { row, warmUpRoundsMax: at === 0 ? first : others });
+    await runRow(context, plan, { row, maxWarmUpRounds: at === 0 ? first : others });
   for (const row of rows) addRow(found, row);
   await compareConsuming(context, plan, systems, found);
   await compareHalfLoad(context, plan, systems, found);
   compareMemory(systems, found);
   await compareFailover(context, plan, systems, found);
-  return { ...found, parity: parityOf(plan, rows), skipped: skippedOf(systems) };
+  return { ...found, parity: describeConditions(plan, rows), skipped: skippedGoals(systems) };
 }
 
-/** Everybody warms up, then runs in turns; the order turns around every round. */
+/** Warms up each contestant, then measures them in an order that reverses every round. */
 async function runRow(
   { progress }: BenchContext,
   plan: Plan,
-  { row, warmUpRoundsMax }: { readonly row: Row; readonly warmUpRoundsMax: number },
+  { row, maxWarmUpRounds }: { readonly row: Row; readonly maxWarmUpRounds: number },
 ): Promise<void> {
   progress(`${row.name}: warming up`);
-  for (const runner of row.runners) await runner.warmUp(plan.warmUpSeconds, warmUpRoundsMax);
+  for (const runner of row.runners) await runner.warmUp(plan.warmUpSeconds, maxWarmUpRounds);
   for (let round = 0; round < plan.rounds; round++) {
     const order = round % 2 === 0 ? row.runners : [...row.runners].reverse();
     for (const runner of order) {
@@ -75,36 +70,38 @@ async function runRow(
   }
 }
 
-/** Samples in MB/s by contestant, what they cost, and the ratios of the best medians. */
+/** Records each contestant's throughput and CPU cost, and the ratios of the best medians. */
 function addRow({ figures, samples }: Findings, row: Row): void {
-  for (const { contestant, shown } of row.runners) {
+  for (const { contestant, measurements } of row.runners) {
     const name = `${row.name}: ${contestant.name}`;
-    samples[name] = shown.map(({ recordsPerSecond }) => (recordsPerSecond * row.valueBytes) / 1e6);
+    samples[name] = measurements.map(
+      ({ recordsPerSecond }) => (recordsPerSecond * row.valueBytes) / 1e6,
+    );
     figures[`MB_per_s ${name}`] = median(samples[name]);
     for (const cost of ['nodesCpuPerGB', 'clientCpuPerGB'] as const) {
       const key = `cpu_s_per_GB_${cost === 'nodesCpuPerGB' ? 'nodes' : 'client'} ${name}`;
-      figures[key] = median(shown.map((round) => round[cost]));
+      figures[key] = median(measurements.map((round) => round[cost]));
     }
   }
-  const best = bestOf(row, 'highwater') ?? Number.NaN;
+  const best = bestMedian(row, 'highwater') ?? Number.NaN;
   for (const { key, against } of row.figures) {
-    const reference = bestOf(row, against);
+    const reference = bestMedian(row, against);
     if (reference !== undefined) figures[key] = best / reference;
   }
 }
 
-/** The goals that this run has missed, each with what is known of it. */
+/** Lists the missed goals with their likely causes. */
 function notReached(figures: Readonly<Record<string, number>>): readonly string[] {
   return goals
     .filter((goal) => {
       const figure = figures[goal.key];
       return figure !== undefined && !isGoalMet(goal, figure);
     })
-    .map(({ key }) => `${key}: ${reasonOf(key)}`);
+    .map(({ key }) => `${key}: ${explainMiss(key)}`);
 }
 
-/** Every key that needs a peer that is not there. */
-function skippedOf({ kafka, nats }: Systems): Record<string, string> {
+/** Maps each goal that needs a missing peer to the reason it is missing. */
+function skippedGoals({ kafka, nats }: Systems): Record<string, string> {
   const skipped: Record<string, string> = {};
   for (const { key } of goals) {
     if (key === 'single_1KB_vs_nats') {

@@ -1,14 +1,19 @@
-/** A Node client of Kafka, `@platformatic/kafka`, the fastest of those that we know, in its own process. */
+/** Worker process that produces to Kafka with `@platformatic/kafka`. */
 import { Producer } from '@platformatic/kafka';
 import { randomPayloads } from '../harness/payload.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { keepInFlight } from './in-flight.ts';
-import { noAnswer, type PeerAnswer, type PeerProduce, type PeerRequest } from './peer-requests.ts';
+import {
+  emptyResponse,
+  keepInFlight,
+  type PeerProduce,
+  type PeerRequest,
+  type PeerResponse,
+} from './peer-client.ts';
 
-/** Payload of one send in the batch form: what serves this client best. */
+/** Payload per batched send. This size was the fastest for this client. */
 const batchBytes = 250_000;
 
-async function produce(request: PeerProduce): Promise<PeerAnswer> {
+async function produce(request: PeerProduce): Promise<PeerResponse> {
   const { servers, topic, partitions, valueBytes, count, form, inFlight } = request;
   const producer = new Producer({ clientId: 'bench', bootstrapBrokers: [...servers], retries: 5 });
   const values = randomPayloads(1_000, valueBytes);
@@ -18,22 +23,27 @@ async function produce(request: PeerProduce): Promise<PeerAnswer> {
     const first = index * each;
     const messages = Array.from({ length: Math.min(each, count - first) }, (_, at) => ({
       topic,
-      // All records of a send go to one partition: a batch for each request, as large as may be.
+      // One partition per send, so that each request carries a single large batch.
       partition: index % partitions,
       value: values[(first + at) % values.length] ?? Buffer.alloc(0),
     }));
     return producer.send({ messages, acks: -1 });
   };
   try {
-    const began = performance.now();
+    const startedAt = performance.now();
     await keepInFlight({ sends, inFlight }, send);
-    return { ...noAnswer, seconds: (performance.now() - began) / 1000, acknowledged: count };
+    return {
+      ...emptyResponse,
+      seconds: (performance.now() - startedAt) / 1000,
+      acknowledged: count,
+    };
   } finally {
     await producer.close();
   }
 }
 
-serveWorker((request: PeerRequest): Promise<PeerAnswer> => {
-  if (request.kind !== 'produce') throw new Error(`${request.kind} is not for this worker`);
+serveWorker((request: PeerRequest): Promise<PeerResponse> => {
+  if (request.kind !== 'produce')
+    throw new Error(`the Kafka worker does not support "${request.kind}" requests`);
   return produce(request);
 });

@@ -1,34 +1,38 @@
-/** The Node client of NATS JetStream, in its own process. */
+/** Worker process that publishes to NATS JetStream. */
 import { type JetStreamClient, jetstream } from '@nats-io/jetstream';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
 import { randomPayloads } from '../harness/payload.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { keepInFlight } from './in-flight.ts';
 import {
-  noAnswer,
-  type PeerAnswer,
+  emptyResponse,
+  keepInFlight,
   type PeerProduce,
   type PeerRequest,
+  type PeerResponse,
   type PeerSteady,
-} from './peer-requests.ts';
+} from './peer-client.ts';
 
-async function produce(request: PeerProduce): Promise<PeerAnswer> {
+async function produce(request: PeerProduce): Promise<PeerResponse> {
   const { servers, topic, valueBytes, count, inFlight } = request;
   const connection = await connect({ servers: [...servers] });
   const client = jetstream(connection, { timeout: 30_000 });
   const values = randomPayloads(1_000, valueBytes);
   try {
-    const began = performance.now();
+    const startedAt = performance.now();
     await keepInFlight({ sends: count, inFlight }, (index) =>
       client.publish(topic, values[index % values.length]),
     );
-    return { ...noAnswer, seconds: (performance.now() - began) / 1000, acknowledged: count };
+    return {
+      ...emptyResponse,
+      seconds: (performance.now() - startedAt) / 1000,
+      acknowledged: count,
+    };
   } finally {
     await connection.close();
   }
 }
 
-/** Publishes on a beat and tries each record again until it is acknowledged, as its users do. */
+/** Publishes at a fixed interval and retries each record until it is acknowledged. */
 class SteadyPublisher {
   readonly #connection: NatsConnection;
   readonly #client: JetStreamClient;
@@ -46,11 +50,11 @@ class SteadyPublisher {
     this.#timer = setInterval(() => void this.#publish(), everyMs);
   }
 
-  count(): PeerAnswer {
-    return { ...noAnswer, acknowledged: this.#acknowledged };
+  count(): PeerResponse {
+    return { ...emptyResponse, acknowledged: this.#acknowledged };
   }
 
-  async end(): Promise<PeerAnswer> {
+  async end(): Promise<PeerResponse> {
     clearInterval(this.#timer);
     this.#isEnded = true;
     this.#noteGap();
@@ -80,16 +84,16 @@ class SteadyPublisher {
 
 let steady: SteadyPublisher | undefined;
 
-serveWorker(async (request: PeerRequest): Promise<PeerAnswer> => {
+serveWorker(async (request: PeerRequest): Promise<PeerResponse> => {
   switch (request.kind) {
     case 'produce':
       return produce(request);
     case 'steady':
       steady = new SteadyPublisher(await connect({ servers: [...request.servers] }), request);
-      return noAnswer;
+      return emptyResponse;
     case 'steady-count':
-      return steady?.count() ?? noAnswer;
+      return steady?.count() ?? emptyResponse;
     case 'steady-end':
-      return (await steady?.end()) ?? noAnswer;
+      return (await steady?.end()) ?? emptyResponse;
   }
 });

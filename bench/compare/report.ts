@@ -1,24 +1,28 @@
-/** One self-contained page: every sample and histogram, the ratios, what was compared and how. Losing rows stay. */
+/** Renders the comparison as a self-contained HTML page, including the goals that were missed. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BenchOutcome, type Goal, isGoalMet } from '../harness/bench.ts';
-import { type Bar, barChart } from './bar-chart.ts';
-import { escapeHtml } from './escape-html.ts';
-import { goals } from './goals.ts';
-import { percentileChart } from './percentile-chart.ts';
-import { reasonOf } from './reasons.ts';
+import type { LatencyBucket } from '../harness/latency-buckets.ts';
+import { type Bar, barChart, escapeHtml, percentileChart } from './charts.ts';
+import { explainMiss, goals, warmUpWarning } from './goals.ts';
+
+/** Results accumulated by the stages of the comparison. */
+export interface Findings {
+  readonly figures: Record<string, number>;
+  readonly samples: Record<string, readonly number[]>;
+  readonly histograms: Record<string, readonly LatencyBucket[]>;
+}
 
 const reportPath = fileURLToPath(new URL('../results/compare.html', import.meta.url));
 
-/** Writes the page and resolves to where it is. */
+/** Writes the page and returns its path. */
 export async function writeReport(outcome: BenchOutcome): Promise<string> {
   await mkdir(dirname(reportPath), { recursive: true });
   await writeFile(reportPath, renderPage(outcome));
   return reportPath;
 }
 
-/** The page as text. */
 export function renderPage(outcome: BenchOutcome): string {
   const { figures, samples, parity, histograms = {}, skipped = {} } = outcome;
   const charts = groups(samples).map(({ title, bars }) => barChart(title, bars));
@@ -29,23 +33,21 @@ export function renderPage(outcome: BenchOutcome): string {
     '<meta name="viewport" content="width=device-width, initial-scale=1">',
     '<title>Highwater compared</title>',
     `<style>${style}</style>`,
-    '<main><h1>Highwater beside Kafka and NATS JetStream</h1>',
+    '<main><h1>Highwater compared with Kafka and NATS JetStream</h1>',
+    `<p><strong>${warmUpWarning}</strong></p>`,
     section(
       'Ratios',
       `<div class="ratios">${table(goals.map((goal) => goalRow(goal, figures[goal.key], skipped)))}</div>`,
     ),
-    section('Every sample', charts.join('\n')),
-    section('Latency of every record', latencies(histograms)),
+    section('Samples', charts.join('\n')),
+    section('Latency distribution', latencies(histograms)),
     section(
-      'CPU seconds for each GB of values',
+      'CPU seconds per GB of record values',
       table(costs.map(([key, value]) => [key.slice('cpu_s_per_GB_'.length), value.toFixed(1)])),
     ),
+    section('Machine limits', table(ceilings.map(([key, value]) => [key, value.toFixed(1)]))),
     section(
-      'What the machine gives',
-      table(ceilings.map(([key, value]) => [key, value.toFixed(1)])),
-    ),
-    section(
-      'How it was compared, and what this does not show',
+      'Method and limitations',
       table(
         Object.entries(parity).map(([fact, value]) => [
           fact,
@@ -63,13 +65,15 @@ function goalRow(
   figure: number | undefined,
   skipped: Readonly<Record<string, string>>,
 ): string[] {
-  const asked = 'atLeast' in goal.goal ? `≥ ${goal.goal.atLeast}` : `≤ ${goal.goal.atMost}`;
+  const target = 'atLeast' in goal.goal ? `≥ ${goal.goal.atLeast}` : `≤ ${goal.goal.atMost}`;
   if (figure === undefined)
-    return [goal.key, '–', asked, skipped[goal.key] ?? 'not measured', goal.meaning];
+    return [goal.key, '–', target, skipped[goal.key] ?? 'not measured', goal.meaning];
   const verdict = isGoalMet(goal, figure) ? 'reached' : 'not reached';
   const meaning =
-    verdict === 'reached' ? goal.meaning : `${goal.meaning}. Why not: ${reasonOf(goal.key)}`;
-  return [goal.key, figure.toFixed(2), asked, verdict, meaning];
+    verdict === 'reached'
+      ? goal.meaning
+      : `${goal.meaning}. Likely cause: ${explainMiss(goal.key)}`;
+  return [goal.key, figure.toFixed(2), target, verdict, meaning];
 }
 
 /** Histograms are named `load: contestant`. */
@@ -78,11 +82,11 @@ function latencies(histograms: NonNullable<BenchOutcome['histograms']>): string 
     label: name.split(': ')[1] ?? name,
     buckets,
   }));
-  if (curves.length === 0) return '<p>Not measured: it takes a peer to compare with.</p>';
-  return percentileChart('half load: share of the records that took no longer', curves);
+  if (curves.length === 0) return '<p>Not measured: Kafka is not available.</p>';
+  return percentileChart('Latency by percentile at half load', curves);
 }
 
-/** For programs: what `--json` prints of it. Nothing in it can end the element. */
+/** Embeds the results as JSON. `<` is escaped so that the data cannot close the script element. */
 function rawData(data: object): string {
   const text = JSON.stringify(data).replaceAll('<', '\\u003c');
   return `<script type="application/json" id="raw">${text}</script>`;
@@ -101,7 +105,7 @@ function groups(
 }
 
 function unitOf(title: string): string {
-  return title.includes('_ms') ? 'ms, less is better' : 'MB/s, more is better';
+  return title.includes('_ms') ? 'ms, lower is better' : 'MB/s, higher is better';
 }
 
 function section(title: string, body: string): string {

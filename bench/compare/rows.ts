@@ -1,23 +1,31 @@
-/** The throughput rows: who runs in each, and which figures come of it. */
-import { median } from '../harness/statistics.ts';
-import { type Contestant, type Load, Runner } from './contestant.ts';
-import { batchBytesInFlight, kafkaJava, kafkaNode, natsNode, ours } from './contestants.ts';
+/** Defines the rows of the throughput comparison: their workloads, contestants and figures. */
+import { median } from '../harness/rounds.ts';
+import {
+  batchBytesInFlight,
+  type Contestant,
+  kafkaJava,
+  kafkaNode,
+  type Load,
+  natsNode,
+  ours,
+  Runner,
+} from './contestants.ts';
 import type { Systems } from './systems.ts';
 
-/** Ours ÷ theirs under one load, best setting against best setting. */
+/** One workload, on which the best configurations of the systems are compared. */
 export interface Row {
-  /** Says the load; names the samples. */
+  /** Prefix of the row's sample keys. */
   readonly name: string;
   readonly load: string;
   readonly valueBytes: number;
   readonly runners: readonly Runner[];
-  /** Key of the figures and the system that is the reference; a row may give two. */
+  /** The ratios to report, each with the system that Highwater is divided by. */
   readonly figures: ReadonlyArray<{ readonly key: string; readonly against: 'kafka' | 'nats' }>;
 }
 
 const partitionCounts = [1, 6];
 const recordByRecord = [100, 2_000];
-/** As many promises as the producer's own bound lets pass at 1 KB. */
+/** Concurrent 1 KB sends for the Highwater producer in the `default` row. */
 const defaultInFlight = 10_000;
 
 export function makeRows(systems: Systems): Row[] {
@@ -38,21 +46,21 @@ function batchRow(systems: Systems, name: string, load: Omit<Load, 'partitions'>
     const own = { ...load, partitions };
     const peers =
       'missing' in kafka ? [] : [kafkaJava(kafka, own, 'tuned'), kafkaNode(kafka, own, form)];
-    return [ours(systems, own, form), ...peers].map((one) => ({
-      ...one,
-      name: `${one.name}, ${partitions} p`,
+    return [ours(systems, own, form), ...peers].map((contestant) => ({
+      ...contestant,
+      name: `${contestant.name}, ${partitions} p`,
     }));
   });
   return {
     name,
     load: `${load.valueBytes} B, flush ${load.flush}, batches, 1 and 6 partitions`,
     valueBytes: load.valueBytes,
-    runners: runnersOf(systems, load.valueBytes, contestants),
+    runners: createRunners(systems, load.valueBytes, contestants),
     figures: [{ key: `${name}_vs_kafka_best`, against: 'kafka' }],
   };
 }
 
-/** Record by record at the defaults of the clients. */
+/** One send per record, with default client settings. */
 function defaultRow(systems: Systems): Row {
   const { kafka } = systems;
   const load = { valueBytes: 1024, flush: 'os', partitions: 1 } as const;
@@ -60,7 +68,7 @@ function defaultRow(systems: Systems): Row {
     name: 'default',
     load: '1024 B, flush os, 1 partition, record by record, clients at their defaults',
     valueBytes: 1024,
-    runners: runnersOf(systems, load.valueBytes, [
+    runners: createRunners(systems, load.valueBytes, [
       ours(systems, load, { form: 'send', inFlight: defaultInFlight }),
       ...('missing' in kafka ? [] : [kafkaJava(kafka, load, 'default')]),
     ]),
@@ -68,7 +76,7 @@ function defaultRow(systems: Systems): Row {
   };
 }
 
-/** Node clients against each other, a promise for each record. */
+/** One send per record, with the Node client of each system. */
 function singleRow(systems: Systems): Row {
   const { kafka, nats } = systems;
   const load = { valueBytes: 1024, flush: 'os', partitions: 1 } as const;
@@ -76,7 +84,7 @@ function singleRow(systems: Systems): Row {
     name: 'single',
     load: '1024 B, flush os, 1 partition, record by record, Node clients, 100 and 2,000 in flight',
     valueBytes: 1024,
-    runners: runnersOf(
+    runners: createRunners(
       systems,
       load.valueBytes,
       recordByRecord.flatMap((inFlight) => [
@@ -92,18 +100,22 @@ function singleRow(systems: Systems): Row {
   };
 }
 
-function runnersOf(
+function createRunners(
   { ours: side }: Systems,
   valueBytes: number,
   contestants: readonly Contestant[],
 ): Runner[] {
-  return contestants.map((one) => new Runner(one, (records) => side.warm(records * valueBytes)));
+  return contestants.map(
+    (contestant) => new Runner(contestant, (records) => side.warm(records * valueBytes)),
+  );
 }
 
-/** The greatest median of a system's settings, records a second; undefined if it does not take part. */
-export function bestOf(row: Row, system: Contestant['system']): number | undefined {
+/** Returns a system's best median in records per second, or undefined if it did not run. */
+export function bestMedian(row: Row, system: Contestant['system']): number | undefined {
   const medians = row.runners
     .filter(({ contestant }) => contestant.system === system)
-    .map(({ shown }) => median(shown.map(({ recordsPerSecond }) => recordsPerSecond)));
+    .map(({ measurements }) =>
+      median(measurements.map(({ recordsPerSecond }) => recordsPerSecond)),
+    );
   return medians.length === 0 ? undefined : Math.max(...medians);
 }

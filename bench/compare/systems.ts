@@ -1,13 +1,13 @@
-/** The systems side by side: each a cluster of three on this machine, with the clients that suit it. */
+/** Starts a three-node cluster of each system on this machine, along with its clients. */
 import { startWorker, type Worker } from '../harness/worker.ts';
 import { LoadCluster } from '../load/load-cluster.ts';
 import { KafkaCluster } from '../peers/kafka-cluster.ts';
-import { KafkaToolHost } from '../peers/kafka-tool-host.ts';
-import { whyWithoutKafka, whyWithoutNats } from '../peers/locations.ts';
+import { KafkaToolHost } from '../peers/kafka-tools.ts';
+import { kafkaMissingReason, natsMissingReason } from '../peers/locations.ts';
 import { NatsCluster } from '../peers/nats-cluster.ts';
-import type { PeerAnswer, PeerRequest } from './peer-requests.ts';
+import type { PeerRequest, PeerResponse } from './peer-client.ts';
 
-export type PeerClient = Worker<PeerRequest, PeerAnswer>;
+type PeerClient = Worker<PeerRequest, PeerResponse>;
 
 export interface KafkaSide {
   readonly cluster: KafkaCluster;
@@ -20,7 +20,7 @@ export interface NatsSide {
   readonly nodeClient: PeerClient;
 }
 
-/** What runs; a peer that is missing says why instead. */
+/** The running systems. A peer that is unavailable carries the reason in `missing`. */
 export interface Systems {
   readonly ours: LoadCluster;
   readonly kafka: KafkaSide | { readonly missing: string };
@@ -28,7 +28,7 @@ export interface Systems {
   close(): Promise<void>;
 }
 
-export interface SystemsPlace {
+interface SystemsOptions {
   readonly directory: (purpose: string) => Promise<string>;
   readonly progress: (text: string) => void;
   readonly invalid: (reason: string) => void;
@@ -38,7 +38,7 @@ export async function startSystems({
   directory,
   progress,
   invalid,
-}: SystemsPlace): Promise<Systems> {
+}: SystemsOptions): Promise<Systems> {
   const closing: (() => Promise<void>)[] = [];
   const close = async (): Promise<void> => {
     for (const end of closing.reverse()) await end();
@@ -57,10 +57,10 @@ export async function startSystems({
 }
 
 async function startKafka(
-  { directory, progress }: Omit<SystemsPlace, 'invalid'>,
+  { directory, progress }: Omit<SystemsOptions, 'invalid'>,
   closing: (() => Promise<void>)[],
 ): Promise<Systems['kafka']> {
-  const missing = whyWithoutKafka();
+  const missing = kafkaMissingReason();
   if (missing !== undefined) {
     progress(`without Kafka: ${missing}`);
     return { missing };
@@ -77,10 +77,10 @@ async function startKafka(
 }
 
 async function startNats(
-  { directory, progress }: Omit<SystemsPlace, 'invalid'>,
+  { directory, progress }: Omit<SystemsOptions, 'invalid'>,
   closing: (() => Promise<void>)[],
 ): Promise<Systems['nats']> {
-  const missing = whyWithoutNats();
+  const missing = natsMissingReason();
   if (missing !== undefined) {
     progress(`without NATS: ${missing}`);
     return { missing };

@@ -1,9 +1,8 @@
-/** What one consumer of the public client reads, against what one producer writes. */
+/** Compares the throughput of one consumer with that of one producer, using the public client. */
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { ratios } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
-import { memoryIsWarm, roundBytesMax } from '../harness/warm-memory.ts';
-import { LoadCluster, settlingIn } from '../load/load-cluster.ts';
+import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
+import { median, ratios } from '../harness/rounds.ts';
+import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 
 const valueBytes = 1024;
 const inFlightBytes = 16 * 1024 * 1024;
@@ -11,12 +10,12 @@ const partitionCounts = [1, 6] as const;
 
 export const consumeBench: Bench = {
   name: 'consume',
-  purpose: 'One consumer, record by record, against one producer; three nodes.',
+  purpose: 'Throughput of one consumer relative to one producer, on three nodes.',
   goals: [
     {
       key: 'consume_1KB_vs_produce',
       goal: { atLeast: 1.5 },
-      meaning: 'for await over records ÷ sendBatch, the worse of 1 and 6 partitions',
+      meaning: 'consume ÷ produce throughput, the worse of 1 and 6 partitions',
     },
     {
       key: 'cpu_s_per_GB_client',
@@ -41,13 +40,13 @@ interface Round {
 }
 
 async function measure(context: BenchContext, ours: LoadCluster): Promise<BenchOutcome> {
-  await ours.settleIn(settlingIn(context.isQuick));
+  await ours.warmUp(warmUpLoad(context.isQuick));
   const rounds = new Map<number, Round[]>(partitionCounts.map((count) => [count, []]));
   const roundCount = 1 + (context.isQuick ? 3 : 7);
   for (let round = 0; round < roundCount; round++) {
     for (const partitions of partitionCounts) {
       const result = await measureRound(context, ours, { partitions, round });
-      if (round > 0) rounds.get(partitions)?.push(result); // The compiler settles first.
+      if (round > 0) rounds.get(partitions)?.push(result); // JIT warm-up.
     }
   }
   const samples: Record<string, readonly number[]> = {};
@@ -77,8 +76,8 @@ async function measureRound(
   ours: LoadCluster,
   { partitions, round }: { readonly partitions: number; readonly round: number },
 ): Promise<Round> {
-  const count = Math.floor(roundBytesMax / valueBytes);
-  const shape = { partitions, flush: 'os', valueBytes, warmBytes: roundBytesMax } as const;
+  const count = Math.floor(maxRoundBytes / valueBytes);
+  const shape = { partitions, flush: 'os', valueBytes, warmBytes: maxRoundBytes } as const;
   return ours.withTopic(shape, async (topic) => {
     const produced = await ours.produce({
       ...topic,
@@ -89,7 +88,7 @@ async function measureRound(
       acks: 'all',
       isKeyed: false,
     });
-    const answer = await ours.consumer.ask({
+    const response = await ours.consumer.call({
       ...topic,
       kind: 'consume',
       group: `bench-${partitions}-${round}`,
@@ -97,34 +96,34 @@ async function measureRound(
       isTimed: false,
       warmUp: 0,
     });
-    if (answer.tally.records !== count)
-      context.invalid(`${topic.topic}: ${answer.tally.records} of ${count} records consumed`);
+    if (response.tally.records !== count)
+      context.invalid(`${topic.topic}: ${response.tally.records} of ${count} records consumed`);
     const gigabytes = (count * valueBytes) / 1e9;
-    const consumed = (gigabytes * 1000) / answer.seconds;
+    const consumed = (gigabytes * 1000) / response.seconds;
     context.progress(
       `${partitions} partitions: produced ${produced.megabytesPerSecond.toFixed(0)}, consumed ${consumed.toFixed(0)} MB/s`,
     );
     return {
       produced: produced.megabytesPerSecond,
       consumed,
-      cpuPerGB: answer.cpuSeconds / gigabytes,
+      cpuPerGB: response.cpuSeconds / gigabytes,
     };
   });
 }
 
 const parity: BenchOutcome['parity'] = {
-  page_cache: memoryIsWarm,
+  page_cache: pageCacheNote,
   processes: 'a producer, a consumer, three nodes',
-  client:
-    'the built package at its public surface, defaults but for the memory bound of the producer',
+  client: 'public API of the compiled package; defaults except the producer buffer limit',
   replicas: 3,
   flush: 'os',
   partitions: '1 and 6, over all three leaders',
   records: 'random bytes, 1,024 B, no key',
-  produce: 'sendBatch, acks=all, 16 MiB in flight, in turn with the consumer, same records',
+  produce:
+    'sendBatch, acks=all, 16 MiB in flight; finishes before the consumer reads the same records',
   consume:
-    'a group of one from the earliest offset, no commits; first and last byte of each value read',
-  time: 'from the first record in the loop to the last',
+    'single-member group from the earliest offset; reads the first and last byte of each value',
+  time: 'from the first record received to the last',
   cache: 'the records are in the page cache',
-  checked: 'every record of every replica read again, counted, its checksum summed',
+  checked: 'every replica is read back and its record count and checksum are verified',
 };

@@ -1,6 +1,6 @@
 /**
- * How long acknowledged metadata changes pause when the active controller is killed or hands over, and
- * whether each of them is in the controllers' logs exactly once.
+ * Measures how long metadata writes stall when the active controller is killed or transfers
+ * leadership, and checks that every acknowledged write is in the Raft log exactly once.
  */
 import { connect } from '../../client/index.ts';
 import { snapshotSizes } from '../../controller/raft/timing.ts';
@@ -17,29 +17,37 @@ import {
   readQuorumLog,
 } from '../../test/support/quorum-audit.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { percentile } from '../harness/statistics.ts';
+import { percentile } from '../harness/rounds.ts';
 
 export const controllerFailoverBench: Bench = {
   name: 'controller-failover',
-  purpose: 'Longest gap between acknowledged metadata changes when the active controller goes.',
+  purpose: 'Longest gap between acknowledged metadata changes during controller failover.',
   goals: [
     {
       key: 'kill_p99_ms',
       goal: { atMost: 1000 },
       meaning: 'SIGKILL of the active controller, longest gap of any writer',
     },
-    { key: 'transfer_p99_ms', goal: { atMost: 100 }, meaning: 'planned transfer' },
-    { key: 'lost', goal: { atMost: 0 }, meaning: 'acknowledged and not in the logs of a majority' },
-    { key: 'doubled', goal: { atMost: 0 }, meaning: 'applied more than once' },
+    {
+      key: 'transfer_p99_ms',
+      goal: { atMost: 100 },
+      meaning: 'longest gap during a leadership transfer',
+    },
+    {
+      key: 'lost',
+      goal: { atMost: 0 },
+      meaning: 'acknowledged changes missing from a majority of the logs',
+    },
+    { key: 'doubled', goal: { atMost: 0 }, meaning: 'changes applied more than once' },
   ],
   run: measure,
 };
 
 const writersCount = 4;
-/** About three times what a change of the writers takes in the log. */
-const changeBytesMax = 400;
-/** The audit needs logs that no snapshot has trimmed: after so many changes the trials go on in a new cluster. */
-const changesMax = Math.floor(snapshotSizes.trailingBytes / changeBytesMax);
+/** A safe upper bound: about three times the size of one change in the log. */
+const maxChangeBytes = 400;
+/** The audit needs untrimmed logs, so trials move to a new cluster after this many changes. */
+const maxChanges = Math.floor(snapshotSizes.trailingBytes / maxChangeBytes);
 
 interface Trials {
   readonly run: (scene: TrialContext) => Promise<number>;
@@ -47,7 +55,7 @@ interface Trials {
   readonly gapsMs: number[];
 }
 
-/** What the writers of one cluster were told, and what its logs say of that. */
+/** The writers' histories for one cluster, and the result of checking them against its logs. */
 interface Audited {
   readonly histories: readonly MetadataHistory[];
   readonly verdict: MetadataVerdict;
@@ -72,11 +80,11 @@ async function measure(context: BenchContext): Promise<BenchOutcome> {
     samples: { kill_ms: kills.gapsMs, transfer_ms: transfers.gapsMs },
     parity: {
       nodes: '3 controller and 2 broker processes, settings at their defaults',
-      clusters: `${clusters.length}, a new one after ${changesMax} changes`,
-      writers: `${writersCount} in the process of the bench, each one change after the other`,
+      clusters: `${clusters.length}, a new one after ${maxChanges} changes`,
+      writers: `${writersCount} in the benchmark process, each with one change in flight`,
       changes:
-        'a setting of a topic, each 25th the creation of a topic; acknowledged when committed',
-      failures: failuresOf(clusters.flatMap(({ histories }) => histories)),
+        'topic config updates, with a topic creation every 25th change; acknowledged on commit',
+      failures: formatFailures(clusters.flatMap(({ histories }) => histories)),
     },
   };
 }
@@ -97,7 +105,7 @@ async function inNewCluster(
     const changes = (): number =>
       histories.reduce((sum, { set, created }) => sum + set.length + created.length, 0);
     const scene: TrialContext = { cluster, client, writers, progress: context.progress };
-    for (let trials = next(); trials !== undefined && changes() < changesMax; trials = next())
+    for (let trials = next(); trials !== undefined && changes() < maxChanges; trials = next())
       trials.gapsMs.push(await trials.run(scene));
     await Promise.all(writers.map((writer) => writer.stop()));
     await client.close();
@@ -107,7 +115,7 @@ async function inNewCluster(
   }
 }
 
-/** The disks are read once nobody writes to them any more. */
+/** Kills the nodes so that their logs stop changing, then checks the histories against them. */
 async function audit(
   context: BenchContext,
   cluster: ProcessCluster,
@@ -124,7 +132,7 @@ async function audit(
   return verdict;
 }
 
-function failuresOf(histories: readonly MetadataHistory[]): string {
+function formatFailures(histories: readonly MetadataHistory[]): string {
   const failures = histories.flatMap((history) => [...history.failures]);
   return failures.length === 0
     ? 'none'

@@ -1,11 +1,11 @@
 /**
- * What a bench is, to the harness: goals, and a run that measures. The harness owns arguments,
- * machine facts, the output and the exit code, so that every bench says the same things alike.
+ * The contract between a benchmark and the harness. A benchmark declares goals and measures
+ * figures. The harness handles arguments, machine details, output and the exit code.
  */
 
 import type { LatencyBucket } from './latency-buckets.ts';
 
-/** A key of the figures with what is asked of it. */
+/** A target value for one figure. */
 export interface Goal {
   readonly key: string;
   readonly goal: { readonly atLeast: number } | { readonly atMost: number };
@@ -20,19 +20,19 @@ export interface Bench {
   run(context: BenchContext): Promise<BenchOutcome>;
 }
 
-/** What a run may use. */
+/** Services that the harness provides to a running benchmark. */
 export interface BenchContext {
-  /** Fewer samples, same keys. */
+  /** Set by `--quick`: take fewer samples, but still measure every goal. */
   readonly isQuick: boolean;
-  /** Tells on standard error what goes on. */
+  /** Prints a progress line to standard error. */
   readonly progress: (text: string) => void;
-  /** Makes an empty directory on the disk under test; removed when the bench ends. */
+  /** Creates an empty directory on the disk under test. It is removed when the run ends. */
   readonly freshDirectory: (purpose: string) => Promise<string>;
-  /** Says why the run is not valid. May be called more than once; the run goes on. */
+  /** Marks the run as invalid without stopping it. May be called more than once. */
   readonly invalid: (reason: string) => void;
 }
 
-/** Facts that make the figures comparable: versions, acks, flush, sizes, processes. */
+/** The test conditions needed to compare figures: versions, acks, flush mode, sizes, processes. */
 export interface Parity {
   readonly [fact: string]: string | number | boolean | readonly string[];
 }
@@ -41,13 +41,12 @@ export interface BenchOutcome {
   readonly figures: Readonly<Record<string, number>>;
   readonly samples: Readonly<Record<string, readonly number[]>>;
   readonly parity: Parity;
-  /** Latencies of all rounds, as they were counted. */
+  /** Raw latency histograms, summed over all rounds. */
   readonly histograms?: Readonly<Record<string, readonly LatencyBucket[]>>;
-  /** Keys of goals that this machine cannot measure, with the reason: a peer is missing. */
+  /** Goals that could not be measured, each with a reason such as a missing peer. */
   readonly skipped?: Readonly<Record<string, string>>;
 }
 
-/** True if the figure is as good as asked. */
 export function isGoalMet(goal: Goal, figure: number): boolean {
   return 'atLeast' in goal.goal ? figure >= goal.goal.atLeast : figure <= goal.goal.atMost;
 }

@@ -1,15 +1,15 @@
 /**
- * Latencies as counts in buckets that grow by a sixteenth of a doubling: raw enough to draw any percentile
- * to 4.4 %, small enough to be printed, and the same wherever they were counted.
+ * A logarithmic latency histogram with 16 buckets per doubling (4.4% resolution). It is small
+ * enough to print, and `ToolHost.java` uses the same buckets for Kafka.
  */
 
-/** Bucket and count. Bucket `b` holds what took 2^(b/16) microseconds or more, and less than b + 1. */
+/** Bucket `b` counts latencies in [2^(b/16), 2^((b+1)/16)) microseconds. */
 export type LatencyBucket = readonly [bucket: number, count: number];
 
 const perDoubling = 16;
 
-/** Where a bucket begins, in ms. */
-export function bucketFromMs(bucket: number): number {
+/** Returns a bucket's lower bound in ms. */
+export function bucketStartMs(bucket: number): number {
   return 2 ** (bucket / perDoubling) / 1000;
 }
 
@@ -20,12 +20,12 @@ export class LatencyBuckets {
     this.#add(Math.floor(Math.log2(Math.max(1, ms * 1000)) * perDoubling), 1);
   }
 
-  /** Adds what was counted elsewhere. */
+  /** Merges in the counts of another histogram. */
   add(buckets: readonly LatencyBucket[]): void {
     for (const [bucket, count] of buckets) this.#add(bucket, count);
   }
 
-  /** In the order of latency; empty buckets are left out. */
+  /** The non-empty buckets, in ascending order of latency. */
   get all(): LatencyBucket[] {
     return [...this.#counts].sort(([a], [b]) => a - b);
   }

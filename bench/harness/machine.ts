@@ -1,9 +1,11 @@
-/** The machine under test. Figures without it mean nothing. */
+/** Describes the machine under test and reads per-process CPU and memory usage from /proc. */
+
+import { readFileSync } from 'node:fs';
 import { mkdir, open, rm, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
-import { median } from './statistics.ts';
+import { median } from './rounds.ts';
 
 export interface MachineFacts {
   readonly cpu: string;
@@ -11,12 +13,12 @@ export interface MachineFacts {
   readonly memoryGB: number;
   readonly kernel: string;
   readonly node: string;
-  /** The package that computes CRC-32C: nodes, clients and references all use it. */
+  /** The CRC-32C implementation used by the nodes, clients and baselines. */
   readonly checksums: string;
   readonly dataPath: string;
-  /** Median of a few writes of 4 KiB, each flushed. */
+  /** Median time to write and flush 4 KiB. */
   readonly fdatasyncMs: number;
-  /** Load of the last minute at the start: other work on the machine spoils figures. */
+  /** One-minute load average at the start. Other work on the machine distorts the results. */
   readonly loadAverage: number;
 }
 
@@ -25,12 +27,12 @@ const fileSystemsInMemory = new Map([
   [0x858458f6, 'ramfs'],
 ]);
 
-/** Looks at the machine; throws if the data would live in memory. */
+/** Collects the machine details. Throws if `dataPath` is on an in-memory file system. */
 export async function readMachineFacts(dataPath: string): Promise<MachineFacts> {
   await mkdir(dataPath, { recursive: true });
   const inMemory = fileSystemsInMemory.get((await statfs(dataPath)).type);
   if (inMemory !== undefined) {
-    throw new Error(`${dataPath} lies on ${inMemory}: give a path on a real disk with --data`);
+    throw new Error(`${dataPath} is on ${inMemory}; use --data to choose a path on a real disk`);
   }
   return {
     cpu: cpus()[0]?.model ?? 'unknown',
@@ -58,4 +60,31 @@ async function measureFdatasync(dataPath: string): Promise<number> {
   await file.close();
   await rm(path);
   return Math.round(median(times) * 1000) / 1000;
+}
+
+/** The unit of CPU times in /proc (USER_HZ). */
+const ticksPerSecond = 100;
+const userField = 11;
+const systemField = 12;
+
+/** CPU seconds of a process since its start, all threads, user and system. */
+export function cpuSecondsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  // Skip the command name, which may itself contain spaces and parentheses.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[userField]) + Number(fields[systemField])) / ticksPerSecond;
+}
+
+/** Anonymous resident memory in MB, which excludes file-backed and shared pages. */
+export function rssAnonMegabytes(pid: number): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  const kilobytes = Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]);
+  return (kilobytes * 1024) / 1e6;
+}
+
+/** Total resident memory in MB, including file-backed and shared pages. */
+export function rssMegabytes(pid: number): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  const kilobytes = Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]);
+  return (kilobytes * 1024) / 1e6;
 }

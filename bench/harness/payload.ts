@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto';
 
-/** `count` buffers of random bytes: payload that no layer can make smaller. */
+/** Returns `count` buffers of incompressible random bytes. */
 export function randomPayloads(count: number, bytes: number): Buffer[] {
   const slab = randomFillSync(Buffer.allocUnsafeSlow(count * bytes));
   return Array.from({ length: count }, (_, index) =>

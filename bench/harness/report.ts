@@ -1,24 +1,24 @@
-/** The two forms of the output: one JSON object for programs, a table for people. */
+/** Builds a benchmark's report and renders it as a text table. */
 import { type Bench, type BenchOutcome, type Goal, isGoalMet, type Parity } from './bench.ts';
 import type { LatencyBucket } from './latency-buckets.ts';
 import type { MachineFacts } from './machine.ts';
 import { workerFlags } from './worker.ts';
 
 /** The object that `--json` prints. */
-export interface BenchReport {
+interface BenchReport {
   readonly bench: string;
   readonly figures: Readonly<Record<string, number>>;
   readonly parity: Parity;
   readonly samples: Readonly<Record<string, readonly number[]>>;
-  /** Bucket `b` begins at 2^(b/16) microseconds; with its count. */
+  /** Pairs of bucket and count. Bucket `b` starts at 2^(b/16) microseconds. */
   readonly histograms?: Readonly<Record<string, readonly LatencyBucket[]>>;
   readonly machine: MachineFacts;
   readonly valid: boolean;
-  /** Why it is not valid; empty if it is. */
+  /** The reasons why the run is invalid. Empty for a valid run. */
   readonly invalid: readonly string[];
 }
 
-/** Joins what was measured with why it may not count. A key without a figure or a reason is invalid. */
+/** Builds the report. A goal that was neither measured nor skipped invalidates the run. */
 export function makeReport(
   bench: Bench,
   outcome: BenchOutcome,
@@ -35,7 +35,7 @@ export function makeReport(
     figures: mapValues(outcome.figures, rounded),
     parity: {
       ...outcome.parity,
-      node_flags: `every Node process that is not a node of a cluster: ${workerFlags.join(' ')}`,
+      node_flags: `all Node worker processes: ${workerFlags.join(' ')}`,
       ...(skippedLines.length > 0 && { skipped: skippedLines }),
     },
     samples: mapValues(outcome.samples, (values) => values.map(rounded)),
@@ -46,7 +46,7 @@ export function makeReport(
   };
 }
 
-/** The table: every goal and whether it is met, then the other figures, the parity, the machine. */
+/** Renders the goals, the other figures, the test conditions and the machine details. */
 export function renderReport(bench: Bench, report: BenchReport): string {
   const goals = bench.goals.map((goal) => goalRow(goal, report));
   const others = Object.entries(report.figures)
@@ -70,9 +70,9 @@ export function renderReport(bench: Bench, report: BenchReport): string {
 
 function goalRow(goal: Goal, report: BenchReport): string[] {
   const figure = report.figures[goal.key];
-  const asked = 'atLeast' in goal.goal ? `>= ${goal.goal.atLeast}` : `<= ${goal.goal.atMost}`;
-  if (figure === undefined) return [goal.key, '–', asked, 'skipped', goal.meaning];
-  return [goal.key, String(figure), asked, isGoalMet(goal, figure) ? 'yes' : 'NO', goal.meaning];
+  const target = 'atLeast' in goal.goal ? `>= ${goal.goal.atLeast}` : `<= ${goal.goal.atMost}`;
+  if (figure === undefined) return [goal.key, '–', target, 'skipped', goal.meaning];
+  return [goal.key, String(figure), target, isGoalMet(goal, figure) ? 'yes' : 'NO', goal.meaning];
 }
 
 function table(rows: ReadonlyArray<readonly string[]>): string {

@@ -1,16 +1,15 @@
 /**
- * Interleaved rounds: A B A B … Drift of the machine then hits all contenders alike, which it would
- * not if each ran all its rounds at once. The order turns around every round.
+ * Runs contenders in interleaved rounds and summarizes the samples. The order reverses every round
+ * (A B, B A, …), so that drift in machine speed affects all contenders equally.
  */
-import { median } from './statistics.ts';
 
-/** Something that is measured against others: one number for each round. */
-export interface Contender<Name extends string> {
+/** One side of a comparison. It yields one sample per round. */
+interface Contender<Name extends string> {
   readonly name: Name;
   measure(round: number): Promise<number>;
 }
 
-/** All numbers of every contender, by round. */
+/** Each contender's samples, in round order. */
 export type Rounds<Name extends string> = Readonly<Record<Name, readonly number[]>>;
 
 /** Runs every contender once in each round, one at a time. */
@@ -29,45 +28,59 @@ export async function interleave<Name extends string>(
   return taken;
 }
 
-/** What a report says of `settle`. */
-export const isSettled =
-  'before the first measured round everybody runs until nobody gets faster, the same rounds for all';
+export const warmUpNote =
+  'all contenders run the same unmeasured rounds until none gets faster, up to a round limit';
 
-/** So many rounds without anybody getting faster are enough. */
+/** Warm-up ends after this many consecutive rounds without improvement. */
 const steadyRounds = 2;
 
 /**
- * The compiler settles: rounds that count for nothing, until in two of them nobody was `faster` times
- * as fast as ever before. The more code a contender has, the longer it takes.
+ * Warms up the JIT with unmeasured rounds, until no contender beats its own best by the factor
+ * `minGain`. Contenders with more code take longer to stabilize.
  */
-export async function settle(
-  roundsMax: number,
+export async function warmUpUntilStable(
+  maxRounds: number,
   contenders: ReadonlyArray<Contender<string>>,
-  faster = 1.03,
+  minGain = 1.03,
 ): Promise<void> {
   const best = new Map<string, number>();
   let without = 0;
-  for (let round = 0; round < roundsMax && without < steadyRounds; round++) {
+  for (let round = 0; round < maxRounds && without < steadyRounds; round++) {
     without++;
     for (const [name, [value = 0]] of Object.entries(await interleave(1, contenders))) {
       const before = best.get(name) ?? 0;
-      if (value > before * faster) without = 0;
+      if (value > before * minGain) without = 0;
       best.set(name, Math.max(before, value));
     }
   }
 }
 
-/** Ours ÷ the reference, round by round. */
+/** Divides each sample by the reference sample of the same round. */
 export function ratios(ours: readonly number[], reference: readonly number[]): number[] {
   return ours.map((value, round) => value / (reference[round] ?? Number.NaN));
 }
 
-/** The one of several references with the greatest median. */
+/** Returns the name with the highest median. */
 export function strongest<Name extends string>(rounds: Rounds<Name>, names: readonly Name[]): Name {
   const [first, ...others] = names;
-  if (first === undefined) throw new Error('a reference is needed');
+  if (first === undefined) throw new Error('at least one reference contender is required');
   return others.reduce(
     (best, name) => (median(rounds[name]) > median(rounds[best]) ? name : best),
     first,
   );
+}
+
+/** Returns the median, or NaN for an empty list. */
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  const middle = sorted.length >> 1;
+  const upper = sorted[middle] ?? Number.NaN;
+  return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
+}
+
+/** Returns the nearest-rank percentile, or NaN for an empty list. */
+export function percentile(values: readonly number[], percent: number): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  const rank = Math.ceil((percent / 100) * sorted.length);
+  return sorted[Math.min(sorted.length, Math.max(1, rank)) - 1] ?? Number.NaN;
 }

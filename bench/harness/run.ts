@@ -1,14 +1,14 @@
-/** Runs one bench from its arguments to its exit code. */
+/** Parses the command line, runs one benchmark and prints its report. */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { BenchArguments } from './arguments.ts';
+import { parseArgs } from 'node:util';
 import type { Bench, BenchContext } from './bench.ts';
 import { readMachineFacts } from './machine.ts';
 import { makeReport, renderReport } from './report.ts';
 
 /**
- * Resolves to the exit code: 0 for a valid run, whether or not its goals were met; 1 for one that is
- * not valid. A bench that throws is not valid and has no report.
+ * Returns the exit code: 0 for a valid run, even if it missed goals, and 1 for an invalid run. If
+ * the benchmark throws, no report is printed.
  */
 export async function runBench(bench: Bench, options: BenchArguments): Promise<number> {
   const machine = await readMachineFacts(resolve(options.dataPath));
@@ -39,7 +39,7 @@ export async function runBench(bench: Bench, options: BenchArguments): Promise<n
   }
 }
 
-/** All data of one run below one directory. */
+/** Creates a temporary root for all data directories of one run. */
 async function openDirectories(dataPath: string): Promise<{
   readonly make: (purpose: string) => Promise<string>;
   readonly removeAll: () => Promise<void>;
@@ -53,5 +53,39 @@ async function openDirectories(dataPath: string): Promise<{
       return path;
     },
     removeAll: () => rm(root, { recursive: true, force: true }),
+  };
+}
+
+interface BenchArguments {
+  readonly name: string | undefined;
+  readonly isQuick: boolean;
+  readonly isJson: boolean;
+  readonly isHelp: boolean;
+  /** Parent of the data directories. Must be on a real disk. */
+  readonly dataPath: string;
+}
+
+const dataPathDefault = 'bench/results/data';
+
+/** Parses the command line. Throws on an unknown option. */
+export function parseBenchArguments(argv: readonly string[]): BenchArguments {
+  const { values, positionals } = parseArgs({
+    args: [...argv],
+    allowPositionals: true,
+    options: {
+      quick: { type: 'boolean', default: false },
+      json: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false, short: 'h' },
+      data: { type: 'string', default: dataPathDefault },
+    },
+  });
+  if (positionals.length > 1)
+    throw new Error(`expected one benchmark name, got ${positionals.join(', ')}`);
+  return {
+    name: positionals[0],
+    isQuick: values.quick,
+    isJson: values.json,
+    isHelp: values.help,
+    dataPath: values.data,
   };
 }

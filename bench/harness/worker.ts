@@ -1,28 +1,27 @@
 /**
- * Contenders run in processes of their own, so that the heap, the compiler's guesses and the event
- * loop of one do not colour the other. The parent asks, one request at a time; the worker answers.
- * Requests and answers are plain objects; what a worker prints goes to standard error.
+ * Runs contenders in separate processes, so that they share no heap, JIT state or event loop. The
+ * parent sends one request at a time over IPC. Worker output goes to standard error.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 
-/** One worker process, from the parent's side. */
-export interface Worker<Request, Answer> {
+/** The parent's handle to a worker process. */
+export interface Worker<Request, Response> {
   /** Process id, for CPU and memory readings. */
   readonly pid: number;
-  /** Rejects if the worker fails or ends. */
-  ask(request: Request): Promise<Answer>;
-  /** Ends the process, at the latest after two seconds. */
+  /** Sends a request and returns the response. Rejects if the worker throws or exits. */
+  call(request: Request): Promise<Response>;
+  /** Disconnects the worker, and kills it if it has not exited within two seconds. */
   close(): Promise<void>;
 }
 
-type Reply<Answer> = { readonly answer: Answer } | { readonly failure: string };
+type Reply<Response> = { readonly response: Response } | { readonly failure: string };
 
 /**
- * Of every worker, ours, the peers' and the bare ones alike: V8 counts received bytes against a limit made
- * for small heaps, and would mark a client's whole heap ten times a second; and it makes objects old that
- * keep such bytes (`docs/client.md`).
+ * V8 flags for every worker, including peers and baselines. By default V8 counts received buffers
+ * against a limit sized for small heaps and marks the whole heap ten times a second. It also
+ * pretenures objects that retain those buffers.
  */
 export const workerFlags = [
   '--expose-gc',
@@ -30,11 +29,11 @@ export const workerFlags = [
   '--no-allocation-site-pretenuring',
 ] as const;
 
-/** Starts a worker file; `argv` reaches its `process.argv`. TypeScript files run through tsx. */
-export function startWorker<Request extends object, Answer>(
+/** Forks `file` with the arguments `argv`. TypeScript files run through tsx. */
+export function startWorker<Request extends object, Response>(
   file: URL,
   argv: readonly string[] = [],
-): Worker<Request, Answer> {
+): Worker<Request, Response> {
   const path = fileURLToPath(file);
   const child = fork(path, [...argv], {
     execArgv: path.endsWith('.ts') ? ['--import', 'tsx', ...workerFlags] : [...workerFlags],
@@ -43,42 +42,42 @@ export function startWorker<Request extends object, Answer>(
   });
   return {
     pid: child.pid ?? 0,
-    ask: (request) => askOnce<Answer>(child, request),
+    call: (request) => callWorker<Response>(child, request),
     close: () => closeWorker(child),
   };
 }
 
-/** In the worker: answers every request until the parent goes away. */
-export function serveWorker(answerTo: (request: never) => unknown): void {
+/** Handles requests in a worker process until the parent disconnects. */
+export function serveWorker(handler: (request: never) => unknown): void {
   process.on('message', (request) => {
-    void reply(async () => answerTo(request as never));
+    void reply(async () => handler(request as never));
   });
   process.on('disconnect', () => process.exit(0));
 }
 
 async function reply(run: () => Promise<unknown>): Promise<void> {
   try {
-    process.send?.({ answer: await run() } satisfies Reply<unknown>);
+    process.send?.({ response: await run() } satisfies Reply<unknown>);
   } catch (caught) {
     const failure = caught instanceof Error ? (caught.stack ?? caught.message) : String(caught);
     process.send?.({ failure } satisfies Reply<unknown>);
   }
 }
 
-async function askOnce<Answer>(child: ChildProcess, request: object): Promise<Answer> {
+async function callWorker<Response>(child: ChildProcess, request: object): Promise<Response> {
   const abort = new AbortController();
   const { signal } = abort;
   try {
     const ended = once(child, 'exit', { signal });
-    const answered = once(child, 'message', { signal });
+    const responded = once(child, 'message', { signal });
     child.send(request);
-    const [first] = (await Promise.race([answered, ended])) as [unknown];
+    const [first] = (await Promise.race([responded, ended])) as [unknown];
     if (typeof first !== 'object' || first === null) {
-      throw new Error(`a worker ended before it answered (exit code ${String(first)})`);
+      throw new Error(`worker exited with code ${String(first)} before responding`);
     }
-    const message = first as Reply<Answer>;
+    const message = first as Reply<Response>;
     if ('failure' in message) throw new Error(`a worker failed: ${message.failure}`);
-    return message.answer;
+    return message.response;
   } finally {
     abort.abort();
   }

@@ -1,30 +1,35 @@
-/** Three node processes, a fresh topic for each round, and the check of every replica of it. */
+/**
+ * A three-node cluster with producer and consumer processes. Each round gets a new topic, whose
+ * replicas are verified afterwards.
+ */
 import { join } from 'node:path';
-import { type Client, connect } from '../../client/index.ts';
+import { until } from '../../broker/testing/cluster-view.ts';
+import { type Client, connect, type TopicSpec } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
-import { filesGone } from '../harness/removed-files.ts';
-import { untilCalm } from '../harness/until-calm.ts';
-import { HeldMemory, warmMemory } from '../harness/warm-memory.ts';
-import type { Worker } from '../harness/worker.ts';
-import { cpuSecondsOfAll, startLoadClient } from './load-client.ts';
-import type { LoadAnswer, LoadRequest, LoadTopic, ProduceRequest } from './requests.ts';
+import { cpuSecondsOf } from '../harness/machine.ts';
+import {
+  HeldMemory,
+  waitForDeletion,
+  waitForQuietMachine,
+  warmMemory,
+} from '../harness/page-cache.ts';
+import { startWorker, type Worker } from '../harness/worker.ts';
+import type { LoadRequest, LoadResponse, LoadTopic, ProduceRequest } from './requests.ts';
 import type { Tally } from './values.ts';
-import { createWholeTopic } from './whole-topic.ts';
 
-const settledWithinMs = 10_000;
-/** Nothing was sent before. */
+const replicationTimeoutMs = 10_000;
 const none = { tally: { records: 0, sum: 0 } };
-/** What goes through a cluster, or a bare pipeline, before its first round. */
-export interface SettlingIn {
+/** The load that warms up a cluster or bare pipeline before its first round. */
+interface WarmUpLoad {
   readonly bytes: number;
   readonly batchBytes: number;
 }
 
 /**
- * In small batches: the compiler counts calls, and a second of large batches calls what is done for each of
- * them only a few hundred times. A node in use is long past that.
+ * Uses small batches because the JIT optimizes by call count, and large batches run the per-batch
+ * code only a few hundred times a second.
  */
-export function settlingIn(isQuick: boolean): SettlingIn {
+export function warmUpLoad(isQuick: boolean): WarmUpLoad {
   return { bytes: isQuick ? 100e6 : 400e6, batchBytes: 4 * 1024 };
 }
 
@@ -32,26 +37,26 @@ export interface TopicShape {
   readonly partitions: number;
   readonly flush: 'os' | 'ack';
   readonly valueBytes: number;
-  /** So much memory is warm on each of the three nodes when the topic is there; see `warmMemory`. */
+  /** Page cache to warm per node before the round. See `warmMemory`. */
   readonly warmBytes?: number;
 }
 
-/** Speed and cost of one round of a client. */
+/** Throughput and CPU cost of one round. */
 export interface RoundResult {
   readonly recordsPerSecond: number;
   readonly megabytesPerSecond: number;
   readonly clientCpuPerGB: number;
   readonly nodesCpuPerGB: number;
-  /** From send to acknowledgement; of a saturated writer only. */
-  readonly latency: LoadAnswer['latency'];
+  /** Send-to-acknowledgement latency. Set only for a saturated writer. */
+  readonly latency: LoadResponse['latency'];
 }
 
 export class LoadCluster implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
-  /** The process that produces; a second one consumes, so that both may run at once. */
-  readonly producer: Worker<LoadRequest, LoadAnswer>;
-  readonly consumer: Worker<LoadRequest, LoadAnswer>;
+  /** The producer and consumer are separate processes so that they can run at the same time. */
+  readonly producer: Worker<LoadRequest, LoadResponse>;
+  readonly consumer: Worker<LoadRequest, LoadResponse>;
   readonly #invalid: (reason: string) => void;
   #topics = 0;
 
@@ -73,13 +78,13 @@ export class LoadCluster implements AsyncDisposable {
   }
 
   /**
-   * A topic that stays, as a cluster in use has it, after many small batches. Without one the engine of
-   * each node throws compiled code away with the only topic of a round, and begins the next round anew.
+   * Warms up the nodes on a topic that is never deleted. Without one, V8 would discard its
+   * optimized code whenever a round's only topic is deleted.
    */
-  async settleIn({ bytes, batchBytes }: SettlingIn): Promise<void> {
+  async warmUp({ bytes, batchBytes }: WarmUpLoad): Promise<void> {
     const shape = { partitions: 3, flush: 'os', valueBytes: 1024 } as const;
     const { topic } = await this.#createTopic('resident', shape);
-    await this.#acknowledged({
+    await this.#send({
       ...topic,
       kind: 'produce',
       form: 'batch',
@@ -91,7 +96,7 @@ export class LoadCluster implements AsyncDisposable {
     });
   }
 
-  /** Runs with a fresh topic of three replicas, all of them in sync; deletes it afterwards. */
+  /** Calls `run` with a new topic that has three in-sync replicas, then deletes the topic. */
   async withTopic<Result>(
     shape: TopicShape,
     run: (topic: LoadTopic) => Promise<Result>,
@@ -100,17 +105,16 @@ export class LoadCluster implements AsyncDisposable {
     await using held =
       warmBytes > 0 ? await HeldMemory.take(this.cluster.directory, 3 * warmBytes) : undefined;
     const { topic, topicId } = await this.#createTopic(`load-${this.#topics++}`, shape);
-    await held?.letGo();
+    await held?.release();
     const result = await run(topic);
     await this.client.admin.deleteTopic(topic.topic);
-    await filesGone(logFolders(this.cluster), topicId);
+    await waitForDeletion(logFolders(this.cluster), topicId);
     return result;
   }
 
   /**
-   * Produces, measures, and checks what every replica then holds. The first `warmUp` records are part
-   * of the check and not of the measure: they open what is opened once for each partition, and the
-   * producer learns how large its batches become. `prepared` is awaited between the two.
+   * Measures a produce run and verifies every replica. First sends `warmUp` unmeasured records to
+   * open the partitions and let batch sizes stabilize, then awaits `prepared`.
    */
   async produce(
     request: ProduceRequest,
@@ -118,39 +122,41 @@ export class LoadCluster implements AsyncDisposable {
     prepared?: () => Promise<void>,
   ): Promise<RoundResult> {
     const before =
-      warmUp === 0
-        ? none
-        : await this.#acknowledged({ ...request, count: warmUp, isSaturated: false });
+      warmUp === 0 ? none : await this.#send({ ...request, count: warmUp, isSaturated: false });
     await prepared?.();
     const nodesBefore = cpuSecondsOfAll(this.cluster.nodes);
-    const answer = await this.#acknowledged(request);
+    const response = await this.#send(request);
     const nodesCpu = cpuSecondsOfAll(this.cluster.nodes) - nodesBefore;
-    const { records, sum } = answer.tally;
+    const { records, sum } = response.tally;
     await this.verify(request, {
       records: before.tally.records + records,
       sum: before.tally.sum + sum,
     });
-    return roundResult(request, answer, nodesCpu);
+    return roundResult(request, response, nodesCpu);
   }
 
-  /** Memory for so many bytes on each of the three nodes; see `warmMemory`. */
+  /** Warms `bytes` of page cache for each of the three nodes. */
   warm(bytes: number): Promise<void> {
     return warmMemory(this.cluster.directory, 3 * bytes);
   }
 
-  /** Nothing that was let go before makes the machine stand still; see `untilCalm`. */
-  calm(): Promise<void> {
-    return untilCalm(this.cluster.directory);
+  /** Waits for memory reclaim stalls to end. */
+  waitUntilQuiet(): Promise<void> {
+    return waitForQuietMachine(this.cluster.directory);
   }
 
   /** Reads every replica and compares what it holds with what was acknowledged. */
   async verify(topic: LoadTopic, expected: Tally): Promise<void> {
     for (const { id } of this.cluster.nodes) {
-      const tally = await this.#tallyOf(topic, id, expected.records);
+      const tally = await this.#readTally(topic, id, expected.records);
       if (tally.records !== expected.records)
-        this.#tell(topic, [`node ${id} holds ${tally.records} records of ${expected.records}`]);
+        this.#reportErrors(topic, [
+          `node ${id} holds ${tally.records} records of ${expected.records}`,
+        ]);
       else if (tally.sum !== expected.sum)
-        this.#tell(topic, [`node ${id} holds other bytes than were sent`]);
+        this.#reportErrors(topic, [
+          `the records on node ${id} do not match the checksum of those sent`,
+        ]);
     }
   }
 
@@ -169,48 +175,83 @@ export class LoadCluster implements AsyncDisposable {
     { partitions, flush, valueBytes }: TopicShape,
   ): Promise<{ readonly topic: LoadTopic; readonly topicId: string }> {
     const spec = { name, partitions, config: { flush } };
-    const { topicId } = await createWholeTopic(this.client, spec);
+    const { topicId } = await createReplicatedTopic(this.client, spec);
     return { topic: { brokers: this.cluster.brokers, topic: name, valueBytes }, topicId };
   }
 
-  async #acknowledged(request: ProduceRequest): Promise<LoadAnswer> {
-    const answer = await this.producer.ask(request);
-    this.#tell(request, answer.faults);
-    const { records } = answer.tally;
+  async #send(request: ProduceRequest): Promise<LoadResponse> {
+    const response = await this.producer.call(request);
+    this.#reportErrors(request, response.errors);
+    const { records } = response.tally;
     if (records !== request.count)
-      this.#tell(request, [`${records} of ${request.count} records acknowledged`]);
-    return answer;
+      this.#reportErrors(request, [`${records} of ${request.count} records acknowledged`]);
+    return response;
   }
 
-  /** Read again for a while: what is acknowledged below `all` is readable once all have it. */
-  async #tallyOf(place: LoadTopic, node: number, records: number): Promise<Tally> {
-    const deadline = performance.now() + settledWithinMs;
+  /** Retries while records are missing: below acks=all, the high watermark may lag the acks. */
+  async #readTally(place: LoadTopic, node: number, records: number): Promise<Tally> {
+    const deadline = performance.now() + replicationTimeoutMs;
     for (;;) {
-      const { tally, faults } = await this.consumer.ask({ ...place, kind: 'verify', node });
-      this.#tell(place, faults);
+      const { tally, errors } = await this.consumer.call({ ...place, kind: 'verify', node });
+      this.#reportErrors(place, errors);
       if (tally.records >= records || performance.now() > deadline) return tally;
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
   }
 
-  #tell({ topic }: LoadTopic, faults: readonly string[]): void {
-    for (const fault of faults) this.#invalid(`${topic}: ${fault}`);
+  #reportErrors({ topic }: LoadTopic, errors: readonly string[]): void {
+    for (const error of errors) this.#invalid(`${topic}: ${error}`);
   }
 }
 
-/** Where the nodes keep a folder for each log. */
+/** Returns each node's directory of partition logs. */
 export function logFolders({ nodes }: ProcessCluster): string[] {
   return nodes.map(({ data }) => join(data, 'logs'));
 }
 
-function roundResult(request: ProduceRequest, answer: LoadAnswer, nodesCpu: number): RoundResult {
+function roundResult(
+  request: ProduceRequest,
+  response: LoadResponse,
+  nodesCpu: number,
+): RoundResult {
   const gigabytes = (request.count * request.valueBytes) / 1e9;
-  const recordsPerSecond = (answer.measured ?? request.count) / answer.seconds;
+  const recordsPerSecond = (response.measured ?? request.count) / response.seconds;
   return {
     recordsPerSecond,
     megabytesPerSecond: (recordsPerSecond * request.valueBytes) / 1e6,
-    clientCpuPerGB: answer.cpuSeconds / gigabytes,
+    clientCpuPerGB: response.cpuSeconds / gigabytes,
     nodesCpuPerGB: nodesCpu / gigabytes,
-    latency: answer.latency,
+    latency: response.latency,
   };
+}
+
+function startLoadClient(): Worker<LoadRequest, LoadResponse> {
+  return startWorker(new URL('./load-worker.ts', import.meta.url));
+}
+
+/** CPU seconds of several processes since their start. */
+export function cpuSecondsOfAll(processes: Iterable<{ readonly pid: number }>): number {
+  let seconds = 0;
+  for (const { pid } of processes) seconds += cpuSecondsOf(pid);
+  return seconds;
+}
+
+const readyTimeoutMs = 120_000;
+
+/**
+ * Creates a topic with three replicas and waits until every partition has a leader and a full ISR.
+ */
+export async function createReplicatedTopic(
+  { admin }: Client,
+  spec: Omit<TopicSpec, 'replicationFactor'>,
+): Promise<{ readonly topicId: string }> {
+  const made = await admin.createTopic({ ...spec, replicationFactor: 3 });
+  await until(
+    () => admin.describeTopic(spec.name, { timeoutMs: 10_000 }),
+    ({ partitions }) =>
+      partitions.every(({ leader, isr }) => leader !== undefined && isr.length === 3),
+    'every partition has a leader and three in-sync replicas',
+    readyTimeoutMs,
+  );
+  return made;
 }

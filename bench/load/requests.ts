@@ -1,4 +1,4 @@
-/** What a client process is asked, and what it answers. */
+/** Messages between a benchmark and its load workers. */
 
 import type { LatencySummary } from '../../client/cli/load/latency-histogram.ts';
 import type { Acks } from '../../client/index.ts';
@@ -12,44 +12,44 @@ export interface LoadTopic {
   readonly valueBytes: number;
 }
 
-/** So many records, as fast as they are acknowledged. */
+/** Closed loop: produces `count` records as fast as they are acknowledged. */
 export interface ProduceRequest extends LoadTopic {
   readonly kind: 'produce';
-  /** `batch`: `sendBatch`. `writer`: one writer for all. `send`: a promise for each record. */
+  /** The producer API to use: `sendBatch`, a single `writer`, or one `send` per record. */
   readonly form: 'batch' | 'writer' | 'send';
-  /** Under way at most: bytes of batches or of a writer, or records that are sent one by one. */
+  /** In-flight limit: bytes for `batch` and `writer`, records for `send`. */
   readonly inFlight: number;
   readonly count: number;
   readonly acks: Acks;
   /** Records have keys, which spread them over the partitions. */
   readonly isKeyed: boolean;
-  /** A batch of this size is closed; as the client does it by itself if absent. */
+  /** Target batch size. Defaults to the client's own choice. */
   readonly batchBytes?: number;
-  /** Of a writer: measured only while `inFlight` is under way, without the start and the end. */
+  /** For `writer` only: measure just the steady state, without ramp-up and drain. */
   readonly isSaturated?: boolean;
 }
 
-/** Open loop: so many records each second, whatever becomes of those before. */
+/** Open loop: produces at a fixed rate without waiting for acknowledgements. */
 export interface PacedRequest extends LoadTopic {
   readonly kind: 'paced';
   readonly acks: Acks;
   readonly recordsPerSecond: number;
   readonly count: number;
-  /** The first of them are not measured. */
+  /** Number of initial records, out of `count`, that are not measured. */
   readonly warmUp: number;
 }
 
-/** A consumer of its own group, from the start, until it has had so many records. */
+/** Consumes `count` records from the earliest offset in a single-member group. */
 export interface ConsumeRequest extends LoadTopic {
   readonly kind: 'consume';
   readonly group: string;
   readonly count: number;
-  /** Records carry the time at which they were to be sent; the first `warmUp` are not measured. */
+  /** Measure latency from the send time in each value, skipping the first `warmUp` records. */
   readonly isTimed: boolean;
   readonly warmUp: number;
 }
 
-/** Everything that one replica of every partition holds. */
+/** Counts and checksums one node's replica of every partition. */
 export interface VerifyRequest extends LoadTopic {
   readonly kind: 'verify';
   readonly node: number;
@@ -57,22 +57,22 @@ export interface VerifyRequest extends LoadTopic {
 
 export type LoadRequest = ProduceRequest | PacedRequest | ConsumeRequest | VerifyRequest;
 
-export interface LoadAnswer {
+export interface LoadResponse {
   readonly seconds: number;
-  /** So many records were acknowledged in them; all if absent. */
+  /** Records acknowledged within `seconds`. Defaults to all records. */
   readonly measured?: number;
-  /** CPU seconds of this process meanwhile. */
+  /** CPU time that the worker spent on the workload. */
   readonly cpuSeconds: number;
-  /** What was acknowledged, or found. */
+  /** The records acknowledged or read. */
   readonly tally: Tally;
   readonly latency: LatencySummary | undefined;
-  /** The same latencies as they were counted; of a paced load only. */
+  /** Raw latency histogram. Set only for `paced` requests. */
   readonly buckets?: readonly LatencyBucket[];
-  /** How late the sender itself was: its part of the latencies; of a paced load only. */
+  /** How far behind schedule records were sent. Set only for `paced` requests. */
   readonly lateness?: LatencySummary;
-  /** Errors of sends, by what they say. */
-  readonly faults: readonly string[];
+  /** The first few error messages. */
+  readonly errors: readonly string[];
 }
 
-/** What a load tells; the worker adds the CPU. */
-export type LoadOutcome = Omit<LoadAnswer, 'cpuSeconds'> & { readonly cpu: NodeJS.CpuUsage };
+/** A workload's result, before the worker converts its CPU usage to seconds. */
+export type LoadOutcome = Omit<LoadResponse, 'cpuSeconds'> & { readonly cpu: NodeJS.CpuUsage };

@@ -1,14 +1,13 @@
 /**
- * The payload: a ring of random values. The first bytes of a value are left for the time at which it was
- * to be sent; the checksum covers the rest. What a replica holds is compared by the number of its records
- * and the sum of their checksums, which needs no order between partitions.
+ * Record values, drawn from a ring of random buffers. Replicas are verified by record count and the
+ * sum of the value checksums, which does not depend on order across partitions.
  */
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
-/** Room for the intended time of the send. */
+/** Prefix reserved for the scheduled send time. The checksum skips it. */
 const timeBytes = 8;
-/** A prime, so that no period of batches or partitions meets that of the ring. */
+/** A prime, so that the ring does not align with batch sizes or partition counts. */
 const ringSize = 9_973;
 
 /** A number of records and the sum of the checksums of their values. */
@@ -28,11 +27,11 @@ export class ValueRing {
 
   at(index: number): Buffer {
     const value = this.#values[index % ringSize];
-    if (value === undefined) throw new Error('the ring has values');
+    if (value === undefined) throw new Error('value ring index is out of range');
     return value;
   }
 
-  /** A copy of the value with a time in it. */
+  /** Returns a copy of the value, stamped with its scheduled send time. */
   timed(index: number, intendedMs: number): Buffer {
     const from = this.at(index);
     const value = Buffer.allocUnsafe(from.length);
@@ -41,7 +40,7 @@ export class ValueRing {
     return value;
   }
 
-  /** What the first `count` values add up to. */
+  /** Returns the expected tally of the first `count` values. */
   tally(count: number): Tally {
     const whole = Math.floor(count / ringSize);
     let sum = 0;
@@ -52,7 +51,7 @@ export class ValueRing {
   }
 }
 
-/** 24 bits of the checksum of a value without its time: the sum of 2^29 of them is exact. */
+/** Returns a 24-bit checksum, so that a sum of up to 2^29 of them is exact in a double. */
 export function checksumOf(value: Buffer): number {
   return crc32c(value.subarray(timeBytes)) >>> 8;
 }

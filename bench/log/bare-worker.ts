@@ -1,12 +1,12 @@
-/** The reference: the same bytes by bare file calls, one write in flight, what comes next made ready meanwhile. */
+/** Baseline worker: moves the same bytes as the partition log, using plain `node:fs` calls. */
 import * as files from 'node:fs';
 import { open } from 'node:fs/promises';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from './batches.ts';
-import { type LogAnswer, type LogRequest, windowBytes } from './requests.ts';
+import { type LogRequest, type LogResponse, windowBytes } from './requests.ts';
 import { SteadyClock } from './steady-clock.ts';
 
-async function append(request: Extract<LogRequest, { kind: 'append' }>): Promise<LogAnswer> {
+async function append(request: Extract<LogRequest, { kind: 'append' }>): Promise<LogResponse> {
   const pool = BatchPool.of(request.batchBytes);
   const count = Math.ceil(request.totalBytes / request.batchBytes);
   const path = `${request.path}/bare`;
@@ -18,7 +18,7 @@ async function append(request: Extract<LogRequest, { kind: 'append' }>): Promise
   const { size } = await handle.stat();
   await handle.close();
   const bytes = count * request.batchBytes;
-  return { ...run, faults: size === bytes ? [] : [`bare: ${size} bytes of ${bytes}`] };
+  return { ...run, errors: size === bytes ? [] : [`bare: ${size} bytes of ${bytes}`] };
 }
 
 interface Job {
@@ -27,7 +27,7 @@ interface Job {
   readonly clock: SteadyClock;
 }
 
-/** There is always more to write: the next group is made while one is under way. */
+/** Keeps one write in flight and prepares the next group meanwhile. */
 async function writeAll(
   fd: number,
   pool: BatchPool,
@@ -47,7 +47,7 @@ async function writeAll(
   }
 }
 
-/** Writes go on while one fdatasync is in flight; each covers all that was written before it. */
+/** Keeps writing while one fdatasync is in flight. Each flush covers all earlier writes. */
 async function writeAndFlush(
   fd: number,
   pool: BatchPool,
@@ -74,10 +74,10 @@ async function writeAndFlush(
     };
     let isWriting = false;
     const write = (): void => {
-      const room = Math.floor(windowBytes / batchBytes) - (written - flushed);
-      if (isWriting || written === count || room <= 0) return;
+      const capacity = Math.floor(windowBytes / batchBytes) - (written - flushed);
+      if (isWriting || written === count || capacity <= 0) return;
       isWriting = true;
-      const upTo = Math.min(count, written + room);
+      const upTo = Math.min(count, written + capacity);
       const group = nextGroup(pool, written, { count: upTo, batchBytes, writeBytes });
       writev(fd, group, written * batchBytes).then(() => {
         isWriting = false;
@@ -109,14 +109,14 @@ function writev(fd: number, group: Buffer[], position: number): Promise<number> 
   });
 }
 
-/** All segment files of a log, one piece after the other into one buffer. */
-async function read(path: string): Promise<LogAnswer> {
+/** Reads a log's segment files sequentially into one reused buffer. */
+async function read(path: string): Promise<LogResponse> {
   const folder = `${path}/logs`;
   const [log] = files.readdirSync(folder);
   const names = files.readdirSync(`${folder}/${log}`).sort();
   const piece = Buffer.allocUnsafeSlow(1 << 20);
   const cpu = process.cpuUsage();
-  const began = performance.now();
+  const startedAt = performance.now();
   let bytes = 0;
   for (const name of names) {
     const handle = await open(`${folder}/${log}/${name}`, 'r');
@@ -127,13 +127,13 @@ async function read(path: string): Promise<LogAnswer> {
     }
     await handle.close();
   }
-  const seconds = (performance.now() - began) / 1000;
+  const seconds = (performance.now() - startedAt) / 1000;
   const used = process.cpuUsage(cpu);
-  return { bytes, seconds, cpuSeconds: (used.user + used.system) / 1e6, faults: [] };
+  return { bytes, seconds, cpuSeconds: (used.user + used.system) / 1e6, errors: [] };
 }
 
-serveWorker(async (request: LogRequest): Promise<LogAnswer> => {
+serveWorker(async (request: LogRequest): Promise<LogResponse> => {
   if (request.kind === 'append') return append(request);
   if (request.kind === 'read') return read(request.path);
-  throw new Error(`the bare contender does no ${request.kind}`);
+  throw new Error(`the baseline worker does not support "${request.kind}" requests`);
 });

@@ -1,4 +1,4 @@
-/** The batches that both contenders append: random payload, made once, stamped in place. */
+/** Pre-built record batches with random payloads. Their offsets are stamped in place. */
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes, batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
@@ -6,22 +6,22 @@ import { crc32c } from '../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../proto/records/int64.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
-/** More than the log keeps in memory, so that no buffer is stamped anew while somebody may read it. */
+/** Larger than the log's cache, so that a buffer is not restamped while it can still be read. */
 const poolBytes = 160e6;
 
 /** A ring of well-formed batches of one record each. */
 export class BatchPool {
-  /** Kept from round to round: made anew it would take the memory that was made warm for the files. */
+  /** Reused across rounds, because a new pool would consume the pages warmed for the files. */
   static #last: { readonly batchBytes: number; readonly pool: BatchPool } | undefined;
   readonly #batches: Buffer[];
 
   /**
-   * Of batches of this size. Each is written to once: where a process was started since, the first write
-   * to every page costs two microseconds, and a log starts one for its lock.
+   * Returns the pool for a batch size and touches every batch. The log forks a process for its
+   * lock, and after a fork the first write to each page costs about 2 µs.
    */
   static of(batchBytes: number): BatchPool {
     if (BatchPool.#last?.batchBytes !== batchBytes) {
-      BatchPool.#last = undefined; // Both at once would take twice the memory.
+      BatchPool.#last = undefined; // Let the old pool be collected first.
       BatchPool.#last = { batchBytes, pool: new BatchPool(batchBytes) };
     }
     const { pool } = BatchPool.#last;
@@ -31,29 +31,29 @@ export class BatchPool {
 
   private constructor(batchBytes: number) {
     const count = Math.max(4, Math.min(Math.ceil(poolBytes / batchBytes), 40_000));
-    this.#batches = randomPayloads(count, batchBytes).map(formed);
+    this.#batches = randomPayloads(count, batchBytes).map(writeBatchHeader);
   }
 
-  /** The batch for an offset, stamped with it. */
+  /** Returns the batch for `baseOffset`, stamped with that offset. */
   at(baseOffset: number): Buffer {
     const bytes = this.#slot(baseOffset);
     stampBatch(bytes, 0, { baseOffset: offset(baseOffset), leaderEpoch: leaderEpoch(1) });
     return bytes;
   }
 
-  /** The checksum that the batch of an offset has. Nothing is stamped: the log may still hold the buffer. */
+  /** Returns a batch's CRC without restamping it, since the log may still hold the buffer. */
   crcAt(baseOffset: number): number {
     return this.#slot(baseOffset).readUInt32BE(layout.crc);
   }
 
   #slot(baseOffset: number): Buffer {
     const bytes = this.#batches[baseOffset % this.#batches.length];
-    if (bytes === undefined) throw new Error('the pool has batches');
+    if (bytes === undefined) throw new Error('batch pool index is out of range');
     return bytes;
   }
 }
 
-function formed(bytes: Buffer): Buffer {
+function writeBatchHeader(bytes: Buffer): Buffer {
   bytes.fill(0, 0, batchHeaderBytes);
   bytes.writeInt32BE(bytes.length - batchPrefixBytes, layout.batchLength);
   bytes[layout.magic] = 2;

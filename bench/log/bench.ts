@@ -1,14 +1,13 @@
-/** The partition log against bare file calls that move the same bytes. */
+/** Measures partition log appends and reads against plain file I/O, plus recovery and startup. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync } from 'node:fs';
 import type { Bench, BenchContext, BenchOutcome, Goal } from '../harness/bench.ts';
-import { interleave, isSettled, ratios, settle } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
-import { memoryIsWarm, warmMemoryAtOnce } from '../harness/warm-memory.ts';
+import { pageCacheNote, warmMemoryNow } from '../harness/page-cache.ts';
+import { interleave, median, ratios, warmUpNote, warmUpUntilStable } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
-import { groupBytes, type LogAnswer, type LogRequest, windowBytes } from './requests.ts';
+import { groupBytes, type LogRequest, type LogResponse, windowBytes } from './requests.ts';
 
-type LogWorker = Worker<LogRequest, LogAnswer>;
+type LogWorker = Worker<LogRequest, LogResponse>;
 
 const appends = [
   { key: 'append_os_16K_vs_bare', flush: 'os', batchBytes: 16 * 1024 },
@@ -23,19 +22,48 @@ const goals: readonly Goal[] = [
   ...appends.map(({ key, flush }) => ({
     key,
     goal: { atLeast: 0.85 },
-    meaning: flush === 'os' ? 'against bare writev' : 'against bare writev and fdatasync',
+    meaning:
+      flush === 'os' ? 'throughput ÷ plain writev' : 'throughput ÷ plain writev and fdatasync',
   })),
-  { key: 'append_ack_100_vs_1', goal: { atLeast: 0.65 }, meaning: '512 KiB rounds, 100 logs ÷ 1' },
-  { key: 'append_ack_1000_vs_1', goal: { atLeast: 0.25 }, meaning: '512 KiB rounds, 1,000 ÷ 1' },
-  { key: 'read_cold_vs_bare', goal: { atLeast: 0.8 }, meaning: 'checked, from the disk' },
-  { key: 'read_cached_vs_bare', goal: { atLeast: 0.8 }, meaning: 'checked, from the page cache' },
-  { key: 'recovery_s_per_GB', goal: { atMost: 2 }, meaning: 'after SIGKILL, all above the point' },
-  { key: 'start_s_10000_partitions', goal: { atMost: 3 }, meaning: 'all idle, none opened' },
-  { key: 'idle_cpu_percent_10000_partitions', goal: { atMost: 1 }, meaning: 'of one core' },
+  {
+    key: 'append_ack_100_vs_1',
+    goal: { atLeast: 0.65 },
+    meaning: 'throughput of 100 logs ÷ 1 log, 512 KiB per flush',
+  },
+  {
+    key: 'append_ack_1000_vs_1',
+    goal: { atLeast: 0.25 },
+    meaning: 'throughput of 1,000 logs ÷ 1 log, 512 KiB per flush',
+  },
+  {
+    key: 'read_cold_vs_bare',
+    goal: { atLeast: 0.8 },
+    meaning: 'verified reads ÷ plain reads, from disk',
+  },
+  {
+    key: 'read_cached_vs_bare',
+    goal: { atLeast: 0.8 },
+    meaning: 'verified reads ÷ plain reads, from the page cache',
+  },
+  {
+    key: 'recovery_s_per_GB',
+    goal: { atMost: 2 },
+    meaning: 'recovery time after SIGKILL, with all data past the recovery point',
+  },
+  {
+    key: 'start_s_10000_partitions',
+    goal: { atMost: 3 },
+    meaning: 'startup time with all logs idle',
+  },
+  {
+    key: 'idle_cpu_percent_10000_partitions',
+    goal: { atMost: 1 },
+    meaning: 'idle CPU, as a percentage of one core',
+  },
 ];
 
-/** Collects figures and samples of the parts. */
-class Sheet {
+/** Collects samples and reports the median of each set as a figure. */
+class Results {
   readonly figures: Record<string, number> = {};
   readonly samples: Record<string, readonly number[]> = {};
 
@@ -47,30 +75,30 @@ class Sheet {
 
 export const logBench: Bench = {
   name: 'log',
-  purpose: 'The partition log against bare file calls that move the same bytes.',
+  purpose: 'Partition log throughput relative to plain file I/O, plus recovery and startup time.',
   goals,
   async run(context): Promise<BenchOutcome> {
-    const sheet = new Sheet();
-    await runAppends(context, sheet);
-    await runRounds(context, sheet);
-    await runReads(context, sheet);
-    await runRecovery(context, sheet);
-    await runStart(context, sheet);
-    return { figures: sheet.figures, samples: sheet.samples, parity };
+    const results = new Results();
+    await runAppends(context, results);
+    await runRounds(context, results);
+    await runReads(context, results);
+    await runRecovery(context, results);
+    await runStart(context, results);
+    return { figures: results.figures, samples: results.samples, parity };
   },
 };
 
 const parity = {
-  page_cache: memoryIsWarm,
-  warm_up: isSettled,
+  page_cache: pageCacheNote,
+  warm_up: warmUpNote,
   reference: 'node:fs writev, fdatasync and read; the same batches, window and grouping',
-  time: 'from the first window that is stored to the last',
+  time: 'from when the first window is stored until the last is',
   window_MiB: windowBytes / 2 ** 20,
   write_MiB: groupBytes / 2 ** 20,
-  next_write: 'made ready while one is under way, by both',
+  next_write: 'both sides prepare the next write while one is in flight',
   payload: 'random',
-  batches: 'one record each; checked by offset and checksum after every run of ours',
-  processes: 'ours and the reference each in one',
+  batches: 'one record each; offsets and checksums are verified after every Highwater run',
+  processes: 'one for Highwater, one for the baseline',
 };
 
 function workers(): { readonly ours: LogWorker; readonly bare: LogWorker; close(): Promise<void> } {
@@ -85,29 +113,29 @@ function workers(): { readonly ours: LogWorker; readonly bare: LogWorker; close(
   };
 }
 
-/** One request in a directory of its own; MB a second. */
+/** Runs one request in a new directory and returns its throughput in MB/s. */
 async function rate(
   context: BenchContext,
   worker: LogWorker,
   make: (path: string) => LogRequest,
-): Promise<{ readonly rate: number; readonly answer: LogAnswer }> {
+): Promise<{ readonly rate: number; readonly response: LogResponse }> {
   const path = await context.freshDirectory('log');
   const request = make(path);
-  await warmMemoryAtOnce(path, bytesOf(request));
-  const answer = await worker.ask(request);
-  for (const fault of answer.faults) context.invalid(fault);
+  await warmMemoryNow(path, bytesOf(request));
+  const response = await worker.call(request);
+  for (const error of response.errors) context.invalid(error);
   rmSync(path, { recursive: true, force: true });
-  return { rate: answer.bytes / 1e6 / answer.seconds, answer };
+  return { rate: response.bytes / 1e6 / response.seconds, response };
 }
 
-/** What a request writes. */
+/** Returns the number of bytes that a request writes. */
 function bytesOf(request: LogRequest): number {
   if (request.kind === 'append') return request.totalBytes;
   return request.kind === 'rounds' ? request.rounds * request.roundBytes : 0;
 }
 
-/** As many writes as a log in use makes in a minute: a round has too few of them for the compiler. */
-async function settleIn(context: BenchContext, worker: LogWorker): Promise<void> {
+/** Warms up the JIT with many small writes. A measured round makes too few calls for that. */
+async function warmUp(context: BenchContext, worker: LogWorker): Promise<void> {
   const batchBytes = 16 * 1024;
   await rate(context, worker, (path) => ({
     kind: 'append',
@@ -119,10 +147,10 @@ async function settleIn(context: BenchContext, worker: LogWorker): Promise<void>
   }));
 }
 
-async function runAppends(context: BenchContext, sheet: Sheet): Promise<void> {
+async function runAppends(context: BenchContext, results: Results): Promise<void> {
   const both = workers();
   try {
-    for (const worker of [both.ours, both.bare]) await settleIn(context, worker);
+    for (const worker of [both.ours, both.bare]) await warmUp(context, worker);
     for (const { key, flush, batchBytes } of appends) {
       context.progress(key);
       const totalBytes = context.isQuick ? 128e6 : 256e6;
@@ -139,8 +167,8 @@ async function runAppends(context: BenchContext, sheet: Sheet): Promise<void> {
         {
           name: 'ours' as const,
           measure: async () => {
-            const { rate: speed, answer } = await rate(context, both.ours, make);
-            cpu.push(answer.cpuSeconds / (answer.bytes / 1e9));
+            const { rate: speed, response } = await rate(context, both.ours, make);
+            cpu.push(response.cpuSeconds / (response.bytes / 1e9));
             return speed;
           },
         },
@@ -149,21 +177,21 @@ async function runAppends(context: BenchContext, sheet: Sheet): Promise<void> {
           measure: async () => (await rate(context, both.bare, make)).rate,
         },
       ];
-      await settle(context.isQuick ? 12 : 8, sides);
+      await warmUpUntilStable(context.isQuick ? 12 : 8, sides);
       cpu.length = 0;
       const rounds = await interleave(context.isQuick ? 9 : 15, sides);
-      sheet.add(key, ratios(rounds.ours, rounds.bare));
+      results.add(key, ratios(rounds.ours, rounds.bare));
       const name = key.replace('_vs_bare', '');
-      sheet.add(`${name}_MB_per_s`, rounds.ours);
-      sheet.add(`${name}_bare_MB_per_s`, rounds.bare);
-      sheet.add(`${name}_cpu_s_per_GB`, cpu);
+      results.add(`${name}_MB_per_s`, rounds.ours);
+      results.add(`${name}_bare_MB_per_s`, rounds.bare);
+      results.add(`${name}_cpu_s_per_GB`, cpu);
     }
   } finally {
     await both.close();
   }
 }
 
-async function runRounds(context: BenchContext, sheet: Sheet): Promise<void> {
+async function runRounds(context: BenchContext, results: Results): Promise<void> {
   const both = workers();
   const measured = ([1, 100, 1000] as const).map((logs) => ({
     name: `${logs}` as const,
@@ -181,43 +209,43 @@ async function runRounds(context: BenchContext, sheet: Sheet): Promise<void> {
   }));
   try {
     context.progress('rounds over 1, 100 and 1,000 logs');
-    await settle(context.isQuick ? 4 : 3, measured);
+    await warmUpUntilStable(context.isQuick ? 4 : 3, measured);
     const rounds = await interleave(context.isQuick ? 3 : 5, measured);
-    sheet.add('append_ack_100_vs_1', ratios(rounds['100'], rounds['1']));
-    sheet.add('append_ack_1000_vs_1', ratios(rounds['1000'], rounds['1']));
+    results.add('append_ack_100_vs_1', ratios(rounds['100'], rounds['1']));
+    results.add('append_ack_1000_vs_1', ratios(rounds['1000'], rounds['1']));
     for (const logs of ['1', '100', '1000'] as const) {
-      sheet.add(`rounds_${logs}_logs_MB_per_s`, rounds[logs]);
+      results.add(`rounds_${logs}_logs_MB_per_s`, rounds[logs]);
     }
   } finally {
     await both.close();
   }
 }
 
-async function runReads(context: BenchContext, sheet: Sheet): Promise<void> {
+async function runReads(context: BenchContext, results: Results): Promise<void> {
   const both = workers();
   try {
     context.progress('reads');
     const path = await context.freshDirectory('read');
     const filler: LogWorker = startWorker(new URL('./log-worker.ts', import.meta.url));
-    await filler.ask({ kind: 'fill', path, totalBytes: context.isQuick ? 256e6 : 1024e6 });
+    await filler.call({ kind: 'fill', path, totalBytes: context.isQuick ? 256e6 : 1024e6 });
     await filler.close();
-    // Recovered once, so that both readers meet a log at rest.
-    await both.ours.ask({ kind: 'start', path, idleMs: 0 });
+    // Recover the log first, so that both readers see a cleanly closed log.
+    await both.ours.call({ kind: 'start', path, idleMs: 0 });
     for (const kind of ['cold', 'cached'] as const) {
       const measure = async (worker: LogWorker): Promise<number> => {
         if (kind === 'cold') dropFromCache(path);
-        const answer = await worker.ask({ kind: 'read', path });
-        for (const fault of answer.faults) context.invalid(fault);
-        return answer.bytes / 1e6 / answer.seconds;
+        const response = await worker.call({ kind: 'read', path });
+        for (const error of response.errors) context.invalid(error);
+        return response.bytes / 1e6 / response.seconds;
       };
       await measure(both.ours);
       const rounds = await interleave(context.isQuick ? 5 : 9, [
         { name: 'ours', measure: () => measure(both.ours) },
         { name: 'bare', measure: () => measure(both.bare) },
       ]);
-      sheet.add(`read_${kind}_vs_bare`, ratios(rounds.ours, rounds.bare));
-      sheet.add(`read_${kind}_MB_per_s`, rounds.ours);
-      sheet.add(`read_${kind}_bare_MB_per_s`, rounds.bare);
+      results.add(`read_${kind}_vs_bare`, ratios(rounds.ours, rounds.bare));
+      results.add(`read_${kind}_MB_per_s`, rounds.ours);
+      results.add(`read_${kind}_bare_MB_per_s`, rounds.bare);
     }
   } finally {
     await both.close();
@@ -233,49 +261,49 @@ function dropFromCache(path: string): void {
   }
 }
 
-async function runRecovery(context: BenchContext, sheet: Sheet): Promise<void> {
+async function runRecovery(context: BenchContext, results: Results): Promise<void> {
   const totalBytes = context.isQuick ? 512e6 : 1e9;
   const samples: number[] = [];
   for (let round = 0; round < 3; round++) {
     context.progress(`recovery ${round + 1}`);
     const path = await context.freshDirectory('recovery');
     const filler: LogWorker = startWorker(new URL('./log-worker.ts', import.meta.url));
-    await filler.ask({ kind: 'fill', path, totalBytes });
+    await filler.call({ kind: 'fill', path, totalBytes });
     process.kill(filler.pid, 'SIGKILL');
     await filler.close();
     const starter: LogWorker = startWorker(new URL('./log-worker.ts', import.meta.url));
-    const answer = await starter.ask({ kind: 'start', path, idleMs: 0 });
-    const after = await starter.ask({ kind: 'read', path });
+    const response = await starter.call({ kind: 'start', path, idleMs: 0 });
+    const after = await starter.call({ kind: 'read', path });
     await starter.close();
     if (after.bytes < totalBytes)
       context.invalid(`recovered ${after.bytes} of ${totalBytes} bytes`);
-    samples.push(answer.seconds / (totalBytes / 1e9));
+    samples.push(response.seconds / (totalBytes / 1e9));
     rmSync(path, { recursive: true, force: true });
   }
-  sheet.add('recovery_s_per_GB', samples);
+  results.add('recovery_s_per_GB', samples);
 }
 
-async function runStart(context: BenchContext, sheet: Sheet): Promise<void> {
-  context.progress('10,000 partitions are made');
+async function runStart(context: BenchContext, results: Results): Promise<void> {
+  context.progress('creating 10,000 partitions');
   const path = await context.freshDirectory('many');
   const maker: LogWorker = startWorker(new URL('./log-worker.ts', import.meta.url));
-  const made = await maker.ask({ kind: 'create', path, logs: 10_000 });
-  for (const fault of made.faults) context.invalid(fault);
+  const made = await maker.call({ kind: 'create', path, logs: 10_000 });
+  for (const error of made.errors) context.invalid(error);
   await maker.close();
   const seconds: number[] = [];
   const idle: number[] = [];
   for (let round = 0; round < 3; round++) {
     const worker: LogWorker = startWorker(new URL('./log-worker.ts', import.meta.url));
-    const answer = await worker.ask({
+    const response = await worker.call({
       kind: 'start',
       path,
       idleMs: context.isQuick ? 3000 : 10_000,
     });
-    for (const fault of answer.faults) context.invalid(fault);
-    seconds.push(answer.seconds);
-    idle.push(answer.idlePercent ?? 0);
+    for (const error of response.errors) context.invalid(error);
+    seconds.push(response.seconds);
+    idle.push(response.idlePercent ?? 0);
     await worker.close();
   }
-  sheet.add('start_s_10000_partitions', seconds);
-  sheet.add('idle_cpu_percent_10000_partitions', idle);
+  results.add('start_s_10000_partitions', seconds);
+  results.add('idle_cpu_percent_10000_partitions', idle);
 }

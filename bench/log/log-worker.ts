@@ -1,4 +1,4 @@
-/** Our log, in a process of its own. */
+/** Worker process that runs Highwater's partition log. */
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DataDirectory } from '../../broker/storage/data-directory.ts';
@@ -18,18 +18,18 @@ import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from './batches.ts';
-import { groupBytes, type LogAnswer, type LogRequest, windowBytes } from './requests.ts';
+import { groupBytes, type LogRequest, type LogResponse, windowBytes } from './requests.ts';
 import { SteadyClock } from './steady-clock.ts';
 
 const topic = topicId('00000000-0000-4000-8000-000000000001');
 const fs = nodeFileSystem();
 
-/** Closes the logs and lets the next request have the directory. */
+/** `release` closes the logs and unlocks the directory for the next request. */
 type Opened = LogDirectory & { readonly release: () => Promise<void> };
 
 /**
- * Kept, as a node keeps its logs: V8 throws away what it compiled for objects once the last of them is
- * gone, and would compile the log anew in every round, on the core that writes.
+ * Keeps one log directory reachable. V8 discards optimized code when the last object of a shape is
+ * collected, and would otherwise recompile the log in every round.
  */
 let firstOpened: Opened | undefined;
 
@@ -53,7 +53,7 @@ async function openLogs(
     limits: {
       tailCacheBytes: 32e6,
       maxUnstoredBytesPerLog: 2 * windowBytes,
-      maxWriteBytes: maxWriteBytes,
+      maxWriteBytes,
     },
     configOf: () => ({ ...defaultLogConfig, ...config }),
     onFatal: (caught) => {
@@ -79,31 +79,31 @@ async function makeLogs(directory: LogDirectory, count: number): Promise<Partiti
   return directory.create(keys);
 }
 
-/** Wall and processor time of some work. */
-async function timed(work: () => Promise<number>): Promise<Omit<LogAnswer, 'faults'>> {
+/** Measures the wall-clock and CPU time of `work`, which returns a byte count. */
+async function timed(work: () => Promise<number>): Promise<Omit<LogResponse, 'errors'>> {
   const cpu = process.cpuUsage();
-  const began = performance.now();
+  const startedAt = performance.now();
   const bytes = await work();
-  const seconds = (performance.now() - began) / 1000;
+  const seconds = (performance.now() - startedAt) / 1000;
   const used = process.cpuUsage(cpu);
   return { bytes, seconds, cpuSeconds: (used.user + used.system) / 1e6 };
 }
 
-async function append(request: Extract<LogRequest, { kind: 'append' }>): Promise<LogAnswer> {
+async function append(request: Extract<LogRequest, { kind: 'append' }>): Promise<LogResponse> {
   const directory = await openLogs(request.path, { flush: request.flush }, request.writeBytes);
   const [log] = await makeLogs(directory, 1);
-  if (log === undefined) throw new Error('one log is made');
+  if (log === undefined) throw new Error('failed to create the benchmark log');
   const pool = BatchPool.of(request.batchBytes);
   const count = Math.ceil(request.totalBytes / request.batchBytes);
   const clock = new SteadyClock(request.batchBytes);
   await fillWindow(log, pool, count, (stored) => clock.stored(stored));
   const run = clock.ended(count);
-  const faults = await verify(log, pool, count);
+  const errors = await verify(log, pool, count);
   await directory.release();
-  return { ...run, faults };
+  return { ...run, errors };
 }
 
-/** Appends so that a window of bytes is under way until everything is stored. */
+/** Appends `count` batches, keeping `windowBytes` in flight, and resolves when all are stored. */
 function fillWindow(
   log: PartitionLog,
   pool: BatchPool,
@@ -115,18 +115,18 @@ function fillWindow(
       onStored(log.storedEnd);
       while (log.logEndOffset < count && log.unstoredBytes < windowBytes) {
         const result = log.append([pool.at(log.logEndOffset)]);
-        if (result.kind === 'rejected') return reject(new Error(`refused: ${result.code}`));
+        if (result.kind === 'rejected') return reject(new Error(`rejected: ${result.code}`));
       }
       if (log.storedEnd >= count) resolve();
     };
-    // Not inside the call: the next write begins behind it, and is under way meanwhile, as that of the reference is.
+    // Defer the refill so that it overlaps the log's next write, as it does in the baseline.
     const refillSoon = oncePerTick(nodeClock, refill);
     log.setListener({ onStored: refillSoon, onFailure: ({ code }) => reject(new Error(code)) });
     refill();
   });
 }
 
-async function rounds(request: Extract<LogRequest, { kind: 'rounds' }>): Promise<LogAnswer> {
+async function rounds(request: Extract<LogRequest, { kind: 'rounds' }>): Promise<LogResponse> {
   const directory = await openLogs(request.path);
   const logs = await makeLogs(directory, request.logs);
   const pool = BatchPool.of(Math.floor(request.roundBytes / request.logs));
@@ -148,10 +148,10 @@ async function rounds(request: Extract<LogRequest, { kind: 'rounds' }>): Promise
     for (let at = 0; at < request.rounds; at++) await round(warmUp + at);
     return request.rounds * request.roundBytes;
   });
-  const faults: string[] = [];
-  for (const log of logs) faults.push(...(await verify(log, pool, warmUp + request.rounds)));
+  const errors: string[] = [];
+  for (const log of logs) errors.push(...(await verify(log, pool, warmUp + request.rounds)));
   await directory.release();
-  return { ...run, faults };
+  return { ...run, errors };
 }
 
 /** Resolves when every log has stored a round. */
@@ -181,7 +181,7 @@ class StoredCount {
   }
 }
 
-/** Every batch is there once, in order, with its checksum. */
+/** Checks that the log holds every batch once, in order, with the expected CRC. */
 async function verify(log: PartitionLog, pool: BatchPool, count: number): Promise<string[]> {
   let next = 0;
   const upTo = log.logEndOffset;
@@ -191,37 +191,39 @@ async function verify(log: PartitionLog, pool: BatchPool, count: number): Promis
     for (const bytes of read.buffers) {
       for (let at = 0; at < bytes.length; ) {
         const header = readBatchHeader(bytes, at);
-        if (header.kind !== 'batch' || header.baseOffset !== next) return [`bad batch at ${next}`];
-        if (header.crc !== pool.crcAt(next)) return [`another batch at ${next}`];
+        if (header.kind !== 'batch' || header.baseOffset !== next)
+          return [`invalid or out-of-order batch at offset ${next}`];
+        if (header.crc !== pool.crcAt(next)) return [`CRC mismatch at offset ${next}`];
         at += header.byteLength;
         next++;
       }
     }
     read.release();
   }
-  return next === count ? [] : [`${next} batches of ${count}`];
+  return next === count ? [] : [`found ${next} of ${count} batches`];
 }
 
-/** Leaves a log as a killed process does: all of it above the recovery point. */
-async function fill(request: Extract<LogRequest, { kind: 'fill' }>): Promise<LogAnswer> {
+/** Fills a log without closing it, which leaves all its data past the recovery point. */
+async function fill(request: Extract<LogRequest, { kind: 'fill' }>): Promise<LogResponse> {
   const directory = await openLogs(request.path, { flush: 'os' });
   const [log] = await makeLogs(directory, 1);
-  if (log === undefined) throw new Error('one log is made');
+  if (log === undefined) throw new Error('failed to create the benchmark log');
   const pool = BatchPool.of(64 * 1024);
   const count = Math.ceil(request.totalBytes / (64 * 1024));
   const run = await timed(async () => {
     await fillWindow(log, pool, count);
     return request.totalBytes;
   });
-  return { ...run, faults: [] };
+  return { ...run, errors: [] };
 }
 
-async function read(path: string): Promise<LogAnswer> {
+async function read(path: string): Promise<LogResponse> {
   const directory = await openLogs(path);
   const log = directory.get({ topicId: topic, partition: partitionNumber(0) });
-  if (log === undefined) throw new Error('there is a log');
+  if (log === undefined)
+    throw new Error('the benchmark log is missing; send a "fill" request first');
   const upTo = log.logEndOffset;
-  await log.findTimestamp(Number.MAX_SAFE_INTEGER); // Indexes are loaded before the clock runs.
+  await log.findTimestamp(Number.MAX_SAFE_INTEGER); // Load the indexes before timing.
   const run = await timed(async () => {
     let bytes = 0;
     for (let from = offset(0); from < upTo; ) {
@@ -233,10 +235,10 @@ async function read(path: string): Promise<LogAnswer> {
     return bytes;
   });
   await directory.release();
-  return { ...run, faults: run.bytes === log.bytes ? [] : [`${run.bytes} of ${log.bytes} bytes`] };
+  return { ...run, errors: run.bytes === log.bytes ? [] : [`${run.bytes} of ${log.bytes} bytes`] };
 }
 
-async function create(request: Extract<LogRequest, { kind: 'create' }>): Promise<LogAnswer> {
+async function create(request: Extract<LogRequest, { kind: 'create' }>): Promise<LogResponse> {
   const directory = await openLogs(request.path);
   const logs = await makeLogs(directory, request.logs);
   const pool = BatchPool.of(1024);
@@ -244,17 +246,18 @@ async function create(request: Extract<LogRequest, { kind: 'create' }>): Promise
   await Promise.all(logs.map((log) => log.flush()));
   await directory.release();
   const found = readdirSync(`${request.path}/logs`).length;
-  const faults = found === request.logs ? [] : [`${found} folders of ${request.logs}`];
-  return { bytes: 0, seconds: 0, cpuSeconds: 0, faults };
+  const errors = found === request.logs ? [] : [`${found} folders of ${request.logs}`];
+  return { bytes: 0, seconds: 0, cpuSeconds: 0, errors };
 }
 
-async function start(request: Extract<LogRequest, { kind: 'start' }>): Promise<LogAnswer> {
-  const faults: string[] = [];
+async function start(request: Extract<LogRequest, { kind: 'start' }>): Promise<LogResponse> {
+  const errors: string[] = [];
   let directory: Opened | undefined;
   const run = await timed(async () => {
     directory = await openLogs(request.path);
     for (const key of directory.keys()) {
-      if ((directory.get(key)?.logEndOffset ?? 0) === 0) faults.push('a log is empty');
+      if ((directory.get(key)?.logEndOffset ?? 0) === 0)
+        errors.push('a log is empty after restart');
     }
     return 0;
   });
@@ -263,10 +266,10 @@ async function start(request: Extract<LogRequest, { kind: 'start' }>): Promise<L
   const used = process.cpuUsage(cpu);
   const idlePercent = request.idleMs === 0 ? 0 : (used.user + used.system) / 10 / request.idleMs;
   await directory?.release();
-  return { ...run, faults: [...new Set(faults)], idlePercent };
+  return { ...run, errors: [...new Set(errors)], idlePercent };
 }
 
-serveWorker(async (request: LogRequest): Promise<LogAnswer> => {
+serveWorker(async (request: LogRequest): Promise<LogResponse> => {
   switch (request.kind) {
     case 'append':
       return append(request);

@@ -1,7 +1,7 @@
-/** What the bench asks of its two workers. */
+/** Messages and limits shared by the log benchmark and its two workers. */
 import type { FlushMode } from '../../proto/model/acks.ts';
 
-/** `append` keeps a window of bytes under way; `rounds` stores so many bytes over all logs at a time. */
+/** `append` streams to one log. `rounds` spreads `roundBytes` over many logs and waits for all. */
 export type LogRequest =
   | {
       readonly kind: 'append';
@@ -9,7 +9,7 @@ export type LogRequest =
       readonly flush: FlushMode;
       readonly batchBytes: number;
       readonly totalBytes: number;
-      /** Of one write; the rest of the window is made ready meanwhile. */
+      /** Maximum bytes per write call. */
       readonly writeBytes: number;
     }
   | {
@@ -25,18 +25,18 @@ export type LogRequest =
   | { readonly kind: 'start'; readonly path: string; readonly idleMs: number };
 
 /** Bytes moved and how long it took. */
-export interface LogAnswer {
+export interface LogResponse {
   readonly bytes: number;
   readonly seconds: number;
   readonly cpuSeconds: number;
-  /** Anything that was not as it should be. */
-  readonly faults: readonly string[];
-  /** `start`: percent of one core while nothing happened. */
+  /** Verification failures. Empty for a valid round. */
+  readonly errors: readonly string[];
+  /** For `start` requests: idle CPU as a percentage of one core. */
   readonly idlePercent?: number;
 }
 
-/** Bytes that are accepted and not yet stored, with both contenders. */
+/** Limit on bytes appended but not yet stored, for both contenders. */
 export const windowBytes = 8 * 1024 * 1024;
 
-/** Bytes of one write, with both contenders. */
+/** Maximum bytes per write call, for both contenders. */
 export const groupBytes = 2 * 1024 * 1024;

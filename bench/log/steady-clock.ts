@@ -1,9 +1,6 @@
-import { type LogAnswer, windowBytes } from './requests.ts';
+import { type LogResponse, windowBytes } from './requests.ts';
 
-/**
- * Runs from the first window of bytes that is stored to the last one: throughput is that of a log in
- * use, and not how long its first appends take before there is anything to write.
- */
+/** Times an append run from the moment its first window is stored, which excludes ramp-up. */
 export class SteadyClock {
   readonly #batchBytes: number;
   #began: { readonly at: number; readonly ms: number; readonly cpu: NodeJS.CpuUsage } | undefined;
@@ -12,16 +9,17 @@ export class SteadyClock {
     this.#batchBytes = batchBytes;
   }
 
-  /** Called with the number of batches that are stored, whenever it grows. */
+  /** Reports the total number of batches stored so far. */
   stored(count: number): void {
     if (count * this.#batchBytes < windowBytes) return;
     this.#began ??= { at: count, ms: performance.now(), cpu: process.cpuUsage() };
   }
 
-  /** All of them are stored. */
-  ended(count: number): Omit<LogAnswer, 'faults'> {
+  /** Stops the clock once all `count` batches are stored. */
+  ended(count: number): Omit<LogResponse, 'errors'> {
     const nowMs = performance.now();
-    if (this.#began === undefined) throw new Error('more than a window is appended');
+    if (this.#began === undefined)
+      throw new Error('the run is too short to time: it must append more than one window');
     const { at, ms, cpu } = this.#began;
     const { user, system } = process.cpuUsage(cpu);
     return {

@@ -1,45 +1,44 @@
 /**
- * The metadata of a large cluster in one controller: 100,000 partitions on 10 simulated brokers, without
- * a disk and a network between. What grows with the cluster is the image; the figures say how.
+ * Measures how controller operations scale with the metadata image, up to 100,000 partitions on 10
+ * simulated brokers. No disk or network is involved.
  */
 import { encodeRecords } from '../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { ratios } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
+import { median, ratios } from '../harness/rounds.ts';
 import { SimulatedController } from './simulated-controller.ts';
 
 const brokers = 10;
 const partitionsPerTopic = 10;
 const large = 100_000;
 const small = 1_000;
-/** Topics whose creation is one sample of the marginal cost. */
+/** Topics created per sample of the marginal creation cost. */
 const marginalTopics = 100;
 
 export const metadataBench: Bench = {
   name: 'metadata',
-  purpose: 'creates and re-elects 100,000 partitions on 10 simulated brokers in one controller',
+  purpose: 'Topic creation and leader election in one controller with 100,000 partitions.',
   goals: [
     {
       key: 'create_partitions_per_s',
       goal: { atLeast: 20_000 },
-      meaning: 'from nothing to 100,000, topics of 10 partitions, one change each',
+      meaning: 'creating 100,000 partitions, one 10-partition topic per change',
     },
     {
       key: 'reelect_10000_ms',
       goal: { atMost: 1_000 },
-      meaning: 'one of 10 brokers lost: all its leaderships moved, and folded by a subscriber',
+      meaning: 'electing new leaders after 1 of 10 brokers fails, including replay by a subscriber',
     },
     {
       key: 'growth_create',
       goal: { atMost: 1.5 },
-      meaning: 'cost of 100 topics of 10 partitions with 100,000 present ÷ with 1,000',
+      meaning: 'time to create 100 topics with 100,000 existing partitions ÷ with 1,000',
     },
     {
       key: 'growth_reelect',
       goal: { atMost: 1.5 },
-      meaning: 'cost of moving one leadership with 100,000 present ÷ with 1,000',
+      meaning: 'time per leader election with 100,000 existing partitions ÷ with 1,000',
     },
   ],
   run: runMetadata,
@@ -64,7 +63,7 @@ function runMetadata(context: BenchContext): Promise<BenchOutcome> {
   context.progress('marginal cost of creating');
   const creates = interleaved(rounds, marginalCreate(filled(large)), marginalCreate(filled(small)));
 
-  context.progress('losing brokers');
+  context.progress('failing brokers');
   const losses = interleaved(rounds, loseNext([controller]), loseNext(smallClusters()));
   context.progress('snapshot');
   const snapshot = measureSnapshot(context, controller);
@@ -94,7 +93,7 @@ function runMetadata(context: BenchContext): Promise<BenchOutcome> {
       partitionsPerTopic,
       replicationFactor: 3,
       included:
-        'decide, encode, replay, delta; for elections also promise answers and one subscriber',
+        'decide, encode, replay, delta; for elections also replica reports and one subscriber',
       excluded: 'quorum, disk, network, the work of the other brokers',
       processes: 1,
     },
@@ -109,7 +108,7 @@ function filled(partitions: number): SimulatedController {
   return controller;
 }
 
-/** Large and small in turn, so that a drift of the machine hits both; the first turn only warms. */
+/** Alternates the two sizes so that machine drift affects both. The first round is a warm-up. */
 function interleaved(
   rounds: number,
   large: () => number,
@@ -130,7 +129,7 @@ function swapped(large: () => number, small: () => number): { large: number; sma
   return { large: large(), small: first };
 }
 
-/** Milliseconds for 100 more topics on this cluster. */
+/** Returns a sampler that times the creation of 100 more topics, in ms. */
 function marginalCreate(controller: SimulatedController): () => number {
   return () => {
     const started = performance.now();
@@ -146,8 +145,8 @@ function smallClusters(): SimulatedController[] {
 }
 
 /**
- * Milliseconds for each leadership that moves when these clusters lose their next broker; it comes back
- * afterwards, and the leaderships stay where they went.
+ * Returns a sampler that fails the next broker in each cluster and reports ms per leader election.
+ * The broker then rejoins, but does not get its leaderships back.
  */
 function loseNext(controllers: readonly SimulatedController[]): () => number {
   let round = 0;
@@ -178,11 +177,11 @@ function measureSnapshot(
   const written = performance.now();
   globalThis.gc?.();
   const heapBefore = process.memoryUsage().heapUsed;
-  const { image, rejected: refused } = replaySnapshot(controller.image.revision, records);
+  const { image, rejected } = replaySnapshot(controller.image.revision, records);
   const read = performance.now();
   globalThis.gc?.();
   const heapBytes = process.memoryUsage().heapUsed - heapBefore;
-  if (refused !== undefined || image.partitionCount !== controller.image.partitionCount) {
+  if (rejected !== undefined || image.partitionCount !== controller.image.partitionCount) {
     context.invalid('the snapshot does not rebuild the image');
   }
   return {

@@ -1,6 +1,6 @@
 /**
- * The controller's own work without its quorum: decide, encode, replay, tell what changed; and one
- * subscriber that decodes and replays the same bytes, as each broker does.
+ * Runs the controller's state machine without Raft, along with one subscriber that decodes and
+ * replays the committed records as a broker would.
  */
 
 import { fence } from '../../controller/state/core/brokers/fencing.ts';
@@ -26,7 +26,7 @@ import { replay } from '../../proto/metadata/replay.ts';
 import { incarnationId, type NodeId, nodeId, storageId, topicId } from '../../proto/model/ids.ts';
 import { offset, revision } from '../../proto/model/offset.ts';
 
-/** One broker lost, until its leaderships had moved. */
+/** The time taken to fail over one broker, and the number of leaderships that moved. */
 interface Loss {
   readonly ms: number;
   readonly moved: number;
@@ -34,11 +34,11 @@ interface Loss {
 
 export class SimulatedController {
   image: MetadataImage = emptyImage;
-  /** What a broker that follows has folded; kept equal to `image` by `publish`. */
+  /** A broker's copy of the metadata. `publish` brings it up to date with `image`. */
   subscriber: MetadataImage = emptyImage;
   /** Bytes of all committed records. */
   bytes = 0;
-  readonly #upkeep: MaintenanceState = createMaintenanceState(defaultMaintenanceOptions);
+  readonly #maintenance: MaintenanceState = createMaintenanceState(defaultMaintenanceOptions);
   #unpublished: { bytes: Uint8Array; at: MetadataImage['revision'] }[] = [];
   #topics = 0;
 
@@ -68,14 +68,14 @@ export class SimulatedController {
     };
     this.#commit(decideRegistration(this.image, request, 'gone'));
     const brokerEpoch = this.image.brokers.get(node)?.brokerEpoch;
-    if (brokerEpoch === undefined) throw new Error('a registration gives an epoch');
+    if (brokerEpoch === undefined) throw new Error('the broker has no epoch after registering');
     const { revision: at } = this.image;
     const beat = { wantsShutdown: false, storageStamp: 0, diskFailing: false };
     this.#commit(
       decideHeartbeat(
         this.image,
         { nodeId: node, brokerEpoch, revision: at, ...beat },
-        { ...this.#upkeep, renewsStamp: false },
+        { ...this.#maintenance, renewsStamp: false },
       ),
     );
   }
@@ -100,16 +100,16 @@ export class SimulatedController {
   }
 
   /**
-   * Fences a broker and lets the others answer its rounds, as messages. When it returns the subscriber
-   * has the new leaders too. The time that the other brokers take for their answers is not counted.
+   * Fences a broker, completes the resulting elections and publishes the new leaders. The time that
+   * the other brokers spend building their election reports is excluded.
    */
   loseBroker(id: number): Loss {
     const started = performance.now();
     let elsewhereMs = 0;
     for (let isFenced = false; !isFenced; ) {
       const broker = this.image.brokers.get(nodeId(id));
-      if (broker === undefined) throw new Error(`broker ${id} is registered`);
-      const step = fence(this.image, broker, { fences: this.#upkeep.fences, reason: 'bench' });
+      if (broker === undefined) throw new Error(`broker ${id} is not registered`);
+      const step = fence(this.image, broker, { fences: this.#maintenance.fences, reason: 'bench' });
       this.#commit({ kind: 'decided', records: step.records, response: undefined, events: [] });
       isFenced = step.isFenced;
     }
@@ -117,36 +117,37 @@ export class SimulatedController {
     const rounds = this.image.leaderlessCount;
     for (const other of this.image.brokers.values()) {
       if (other.state !== 'active') continue;
-      const asked = performance.now();
-      const message = Buffer.concat(this.#answersOf(other.nodeId));
-      elsewhereMs += performance.now() - asked;
+      const encodeStart = performance.now();
+      const message = Buffer.concat(this.#encodeReports(other.nodeId));
+      elsewhereMs += performance.now() - encodeStart;
       const { nodeId: from, brokerEpoch, answers } = PromiseAnswersRequest.decode(message);
       const touched = recordReports(
-        this.#upkeep.elections,
+        this.#maintenance.elections,
         this.image,
         { nodeId: from, brokerEpoch },
         answers,
       );
-      this.#commit(decideElections(this.#upkeep.elections, this.image, touched, 0));
+      this.#commit(decideElections(this.#maintenance.elections, this.image, touched, 0));
     }
     this.publish();
     const moved = rounds - this.image.leaderlessCount;
     return { ms: performance.now() - started - elsewhereMs, moved };
   }
 
-  /** Gives the subscriber what was committed since. */
+  /** Replays the newly committed records on the subscriber. */
   publish(): void {
     for (const { bytes, at } of this.#unpublished) {
-      const { image, rejected: rejected } = replay(this.subscriber, at, eachRecord(bytes));
+      const { image, rejected } = replay(this.subscriber, at, eachRecord(bytes));
       if (rejected !== undefined) throw new Error(rejected.reason);
       this.subscriber = image;
     }
     this.#unpublished = [];
   }
 
-  #answersOf(node: NodeId): readonly Uint8Array[] {
+  #encodeReports(node: NodeId): readonly Uint8Array[] {
     const brokerEpoch = this.subscriber.brokers.get(node)?.brokerEpoch;
-    if (brokerEpoch === undefined) throw new Error('a broker that answers is registered');
+    if (brokerEpoch === undefined)
+      throw new Error('cannot build election reports for an unregistered broker');
     const answers = [];
     for (const { topic, partition } of partitionsOn(this.subscriber, node)) {
       if (partition.leader !== undefined) continue;
@@ -169,9 +170,9 @@ export class SimulatedController {
     const bytes = encodeRecords(outcome.records);
     this.bytes += bytes.length;
     const at = revision(this.image.revision + 1);
-    const { image, rejected: rejected } = replay(this.image, at, outcome.records);
+    const { image, rejected } = replay(this.image, at, outcome.records);
     if (rejected !== undefined) throw new Error(rejected.reason);
-    trackImage(this.#upkeep, deltaBetween(this.image, image), 0);
+    trackImage(this.#maintenance, deltaBetween(this.image, image), 0);
     this.image = image;
     this.#unpublished.push({ bytes, at });
   }

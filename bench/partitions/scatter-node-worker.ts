@@ -1,26 +1,29 @@
-/** A node of the bare scatter: passes on what the producer sends, and appends each batch to the file of its partition. */
+/**
+ * A node of the scatter baseline. It forwards the producer's frames to the other nodes and appends
+ * each batch to its partition's file.
+ */
 import { once } from 'node:events';
 import * as files from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
 import { serveWorker } from '../harness/worker.ts';
-import { dialFrames, sendFrame } from '../pipeline/bare-frames.ts';
+import { dialFrames, sendFrame } from '../pipeline/bare-transport.ts';
 import { eachScattered } from './scattered-batch.ts';
 
 export type ScatterNodeRequest =
   | { readonly kind: 'listen' }
   | { readonly kind: 'dial'; readonly producer: number; readonly leaders: readonly number[] }
   | { readonly kind: 'begin'; readonly folder: string; readonly partitions: number }
-  /** Answers with the bytes of the good batches in its files, which are closed. */
+  /** Closes the files, verifies their batches and returns the total bytes. */
   | { readonly kind: 'verify' };
 
 const followers: net.Socket[] = [];
 let producer: net.Socket | undefined;
 let logs: { readonly path: string; readonly descriptor: number }[] = [];
-/** One byte tells the producer of one frame. */
+/** Each stored frame is acknowledged with one byte. */
 const stored = Buffer.alloc(1);
 
-/** In the event loop: the thread pool was slower, at few partitions and at many. */
+/** Writes synchronously, which was faster than the thread pool at any partition count. */
 function store(frame: Buffer): void {
   for (const { partition, batch } of eachScattered(frame))
     files.writeSync(logs[partition]?.descriptor ?? -1, batch);

@@ -1,18 +1,21 @@
-/** The producer of the bare scatter: copies each record into the open batch of some partition, and sends what is full. */
+/**
+ * The producer of the scatter baseline. It copies each record into a random partition's batch and
+ * sends the batches that are full.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import { randomPayloads } from '../harness/payload.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { sendFrame } from '../pipeline/bare-frames.ts';
-import { headBytes, sealScattered } from './scattered-batch.ts';
+import { sendFrame } from '../pipeline/bare-transport.ts';
+import { headerBytes, sealScattered } from './scattered-batch.ts';
 
-export interface ScatterRound {
+interface ScatterRound {
   readonly partitions: number;
   readonly batchBytes: number;
   readonly bytes: number;
 }
 
-export interface ScatterAnswer {
+export interface ScatterResponse {
   readonly megabytesPerSecond: number;
   readonly bytesSent: number;
 }
@@ -33,12 +36,12 @@ interface Leader {
 const valueBytes = 1024;
 const values = randomPayloads(1024, valueBytes);
 const frameBytes = 1e6;
-/** About what the real producer has on its way to three leaders. */
-const framesInFlightMax = 14;
+/** Approximates what the real producer keeps in flight to three leaders. */
+const maxFramesInFlight = 14;
 const leaders: Leader[] = [];
-/** Memory that was sent, by the size of its batches. */
+/** Reusable buffers, by batch size. */
 const free = new Map<number, Buffer[]>();
-/** Counted once by each of the three nodes. */
+/** Acknowledgements received. All three nodes acknowledge every frame. */
 let framesStored = 0;
 let onStored: (() => void) | undefined;
 
@@ -66,15 +69,19 @@ function sendBatches(leader: Leader, spare: Buffer[]): void {
   leader.bytes = 0;
 }
 
-/** Measured as the real one is: its second half, while as much is on its way as may be. */
-async function scatter({ partitions, batchBytes, bytes }: ScatterRound): Promise<ScatterAnswer> {
+/** Runs one round and times its second half, the steady state, as for the real producer. */
+async function scatter({ partitions, batchBytes, bytes }: ScatterRound): Promise<ScatterResponse> {
   const spare = free.get(batchBytes) ?? [];
   free.set(batchBytes, spare);
   const memory = (): Buffer => spare.pop() ?? Buffer.allocUnsafeSlow(batchBytes + valueBytes);
-  // The first ones are full at different times, as they are in the middle of a load.
+  // Stagger the first batches so that they fill at different times, as in a steady state.
   const open = Array.from(
     { length: partitions },
-    (): OpenBatch => ({ memory: memory(), length: headBytes, fullAt: Math.random() * batchBytes }),
+    (): OpenBatch => ({
+      memory: memory(),
+      length: headerBytes,
+      fullAt: Math.random() * batchBytes,
+    }),
   );
   let half: { readonly atMs: number; readonly bytesSent: number } | undefined;
   let bytesSent = 0;
@@ -91,11 +98,11 @@ async function scatter({ partitions, batchBytes, bytes }: ScatterRound): Promise
     sealScattered(full, partition);
     leader.batches.push(full);
     leader.bytes += full.length;
-    Object.assign(batch, { memory: memory(), length: headBytes, fullAt: batchBytes });
+    Object.assign(batch, { memory: memory(), length: headerBytes, fullAt: batchBytes });
     if (leader.bytes < frameBytes) continue;
     bytesSent += leader.bytes;
     sendBatches(leader, spare);
-    await untilStored(++frames - framesInFlightMax);
+    await untilStored(++frames - maxFramesInFlight);
     if (bytesSent >= bytes / 2) half ??= { atMs: performance.now(), bytesSent };
   }
   const ms = performance.now() - (half?.atMs ?? Number.NaN);

@@ -12,11 +12,11 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * Runs Kafka's own tools in one JVM, one after the other: a JVM of its own for each would be measured while
- * its compiler is at work, and our client is a process that stays as well.
+ * Runs Kafka's tools one after another in a single JVM, so that compiled code carries over between
+ * rounds, as it does in Highwater's client process.
  *
- * <p>Each line of the input is a class with a main method, or `open-loop`, then arguments, separated by
- * tabs. What it prints goes to the output, and a last line `==done` or `==failed` with the reason.
+ * <p>Each input line is a main class (or `open-loop`) and its arguments, separated by tabs. The
+ * tool's output is followed by `==done`, or by `==failed` and the reason.
  */
 public final class ToolHost {
   public static void main(String[] none) throws Exception {
@@ -42,17 +42,16 @@ public final class ToolHost {
   }
 
   /**
-   * Open loop on the Java client, which the performance tool is not: each record has a time at which it is
-   * to be sent, and its latency counts from there, as on our side. Prints one line of JSON: percentiles
-   * of all measured records in ms, and how many fell into each bucket.
+   * An open-loop producer that times each record from its scheduled send, which ProducerPerformance
+   * does not. Prints one JSON line with percentiles in ms and histogram buckets.
    *
-   * <p>Arguments: topic, value bytes, records a second, measured records, records before them that only warm
-   * up, then settings of the producer as name=value.
+   * <p>Arguments: topic, value bytes, records per second, measured records, warm-up records, then
+   * producer settings as name=value.
    */
   static final class OpenLoop {
     private static final int POOL = 1_000;
     private static final int FIXED_ARGUMENTS = 5;
-    /** Buckets for each doubling; the same as on our side. */
+    /** Must match harness/latency-buckets.ts. */
     private static final int PER_DOUBLING = 16;
 
     public static void main(String[] arguments) throws InterruptedException {

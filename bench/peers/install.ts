@@ -1,21 +1,21 @@
 /**
- * `npm run peers`: brings Kafka from Maven Central and NATS through Go's module proxy. What is there
- * already is kept; what cannot be had is named, and the exit code says whether anything is missing.
+ * `npm run peers`: installs Kafka from Maven Central and NATS from the Go module proxy. Skips a
+ * peer that is already installed, and exits with 1 if an installation fails.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
   kafkaJars,
+  kafkaMissingReason,
   kafkaVersion,
+  natsMissingReason,
   natsServer,
   natsVersion,
   peersPath,
-  whyWithoutKafka,
-  whyWithoutNats,
 } from './locations.ts';
 
-/** Maven has no command that takes coordinates and copies a whole class path: it wants a project. */
+/** Maven needs a project file in order to copy a full class path. */
 const kafkaProject = `<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>peers</groupId><artifactId>kafka</artifactId><version>1</version>
@@ -52,17 +52,17 @@ function run(
     stdio: ['ignore', 2, 2],
   });
   if (error !== undefined) throw new Error(`${command} cannot be run: ${error.message}`);
-  if (status !== 0) throw new Error(`${command} ended with ${status}`);
+  if (status !== 0) throw new Error(`${command} exited with status ${status}`);
 }
 
 const peers = [
-  { name: `Kafka ${kafkaVersion}`, why: whyWithoutKafka, install: installKafka },
-  { name: `NATS ${natsVersion}`, why: whyWithoutNats, install: installNats },
+  { name: `Kafka ${kafkaVersion}`, why: kafkaMissingReason, install: installKafka },
+  { name: `NATS ${natsVersion}`, why: natsMissingReason, install: installNats },
 ];
 mkdirSync(peersPath, { recursive: true });
 for (const { name, why, install } of peers) {
   if (why() === undefined) {
-    process.stderr.write(`${name} is there\n`);
+    process.stderr.write(`${name} is already installed\n`);
     continue;
   }
   process.stderr.write(`${name}: installing\n`);
@@ -72,7 +72,9 @@ for (const { name, why, install } of peers) {
     process.stderr.write(`${name} is installed\n`);
   } catch (caught) {
     process.exitCode = 1;
-    process.stderr.write(`${name} is missing: ${caught instanceof Error ? caught.message : ''}\n`);
+    process.stderr.write(
+      `${name} could not be installed: ${caught instanceof Error ? caught.message : ''}\n`,
+    );
   } finally {
     rmSync(workPath, { recursive: true, force: true });
   }

@@ -1,23 +1,23 @@
-/** Three combined nodes of Kafka, KRaft, from the published jars. */
+/** Runs a three-node Kafka cluster in combined KRaft mode from the published jars. */
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { freePorts } from '../../broker/testing/free-ports.ts';
-import { jvmFlags, kafkaClassPath } from './kafka-jvm.ts';
+import { kafkaJars } from './locations.ts';
 import { PeerProcess } from './peer-process.ts';
 
 const run = promisify(execFile);
 const nodeIds = [1, 2, 3];
-/** What `kafka-server-start.sh` gives a broker. */
+/** The default heap of `kafka-server-start.sh`. */
 const brokerHeap = ['-Xmx1G', '-Xms1G'];
-const wholeWithinMs = 60_000;
+const readyTimeoutMs = 60_000;
 
 export class KafkaCluster {
   readonly bootstrap: string;
   readonly nodes: readonly PeerProcess[];
-  /** Where its configuration, its logs and its data are. */
+  /** Holds the cluster's configuration, logs and data. */
   readonly directory: string;
   readonly #admin: ReturnType<Kafka['admin']>;
 
@@ -31,7 +31,7 @@ export class KafkaCluster {
     }).admin();
   }
 
-  /** `settings` are added to those of every node, as lines of its configuration. */
+  /** `settings` are extra `name=value` lines for every node's properties file. */
   static async start(directory: string, settings: readonly string[] = []): Promise<KafkaCluster> {
     const ports = await freePorts(nodeIds.length * 2);
     const port = (index: number): number => ports[index] ?? 0;
@@ -55,7 +55,7 @@ export class KafkaCluster {
     const bootstrap = nodeIds.map((id) => `127.0.0.1:${port(id * 2 - 2)}`).join(',');
     const cluster = new KafkaCluster(directory, bootstrap, nodes);
     try {
-      await Promise.all(nodes.map((node) => node.listens()));
+      await Promise.all(nodes.map((node) => node.waitUntilListening()));
       await cluster.#admin.connect();
     } catch (error) {
       await cluster.stop();
@@ -64,17 +64,18 @@ export class KafkaCluster {
     return cluster;
   }
 
-  /** Resolves once every partition is led; `isFlushed`: each append is flushed before it counts. */
+  /** Creates a topic and waits for its leaders. `isFlushed` makes Kafka fsync every append. */
   async createTopic(topic: string, partitions: number, isFlushed: boolean): Promise<void> {
     const configEntries = isFlushed ? [{ name: 'flush.messages', value: '1' }] : [];
     await this.#admin.createTopics({
       waitForLeaders: false,
       topics: [{ topic, numPartitions: partitions, replicationFactor: 3, configEntries }],
     });
-    // A broker that has not heard of the topic yet denies it: asked again.
-    const deadline = Date.now() + wholeWithinMs;
-    while (!(await this.#isLed(topic))) {
-      if (Date.now() > deadline) throw new Error(`Kafka names no leaders of ${topic}`);
+    // Poll, because a broker reports the topic as unknown until its metadata catches up.
+    const deadline = Date.now() + readyTimeoutMs;
+    while (!(await this.#hasLeaders(topic))) {
+      if (Date.now() > deadline)
+        throw new Error(`timed out waiting for Kafka to elect leaders for topic "${topic}"`);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }
@@ -83,7 +84,7 @@ export class KafkaCluster {
     await this.#admin.deleteTopics({ topics: [topic] });
   }
 
-  /** Records of a topic below the watermarks. */
+  /** Returns the number of records below the topic's high watermarks. */
   async count(topic: string): Promise<number> {
     const offsets = await this.#admin.fetchTopicOffsets(topic);
     return offsets.reduce((sum, { high, low }) => sum + Number(high) - Number(low), 0);
@@ -93,25 +94,26 @@ export class KafkaCluster {
   async leader(topic: string): Promise<PeerProcess> {
     const { topics } = await this.#admin.fetchTopicMetadata({ topics: [topic] });
     const node = this.nodes[(topics[0]?.partitions[0]?.leader ?? 0) - 1];
-    if (node === undefined) throw new Error(`Kafka names no leader of ${topic}`);
+    if (node === undefined) throw new Error(`Kafka reports no leader for topic "${topic}"`);
     return node;
   }
 
-  /** Resolves once every node is a broker of the cluster again. */
-  async whole(): Promise<void> {
-    const deadline = Date.now() + wholeWithinMs;
+  /** Waits until the cluster lists all three brokers. */
+  async waitForAllBrokers(): Promise<void> {
+    const deadline = Date.now() + readyTimeoutMs;
     for (;;) {
       const brokers = await this.#admin.describeCluster().then(
         (cluster) => cluster.brokers.length,
         () => 0,
       );
       if (brokers === nodeIds.length) return;
-      if (Date.now() > deadline) throw new Error(`Kafka has ${brokers} brokers of three`);
+      if (Date.now() > deadline)
+        throw new Error(`timed out with only ${brokers} of 3 Kafka brokers registered`);
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
   }
 
-  #isLed(topic: string): Promise<boolean> {
+  #hasLeaders(topic: string): Promise<boolean> {
     return this.#admin.fetchTopicMetadata({ topics: [topic] }).then(
       ({ topics }) => topics[0]?.partitions.every(({ leader }) => leader > 0) ?? false,
       () => false,
@@ -124,7 +126,7 @@ export class KafkaCluster {
   }
 }
 
-/** Kafka's tool for ids and empty data directories. */
+/** Runs the equivalent of `kafka-storage.sh` and returns its output. */
 async function storageTool(...argv: readonly string[]): Promise<string> {
   const tool = 'kafka.tools.StorageTool';
   const { stdout } = await run('java', [...jvmFlags, '-cp', kafkaClassPath, tool, ...argv]);
@@ -139,7 +141,7 @@ interface NodeProperties {
   readonly controller: number;
 }
 
-/** Kafka's defaults, but for what three nodes on one machine need. */
+/** Returns a node's properties. Settings that are not listed keep Kafka's defaults. */
 function properties({ id, directory, voters, broker, controller }: NodeProperties): string[] {
   return [
     'process.roles=broker,controller',
@@ -150,10 +152,22 @@ function properties({ id, directory, voters, broker, controller }: NodePropertie
     'controller.listener.names=CONTROLLER',
     'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
     `log.dirs=${join(directory, `kafka-data-${id}`)}`,
-    // By default a minute later: its next rounds would be written to memory that nobody has used for a while.
+    // The default one-minute delay would make Kafka write its next rounds to cold pages.
     'log.segment.delete.delay.ms=0',
     'min.insync.replicas=2',
     'offsets.topic.replication.factor=3',
     'auto.create.topics.enable=false',
   ];
 }
+
+export const kafkaClassPath = join(kafkaJars, '*');
+
+/** JVM flags that `kafka-run-class.sh` sets by default. */
+export const jvmFlags = [
+  '-server',
+  '-XX:+UseG1GC',
+  '-XX:MaxGCPauseMillis=20',
+  '-XX:InitiatingHeapOccupancyPercent=35',
+  '-XX:+ExplicitGCInvokesConcurrent',
+  '-Djava.awt.headless=true',
+];

@@ -1,6 +1,6 @@
 /**
- * Where the peers that we compare with are kept, and in which versions. They are no part of the package:
- * `npm run peers` brings them, and what is absent is skipped with a clear word.
+ * Versions and install paths of the peers, the systems that Highwater is compared with. `npm run
+ * peers` installs them, and `compare` skips any that are missing.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -12,8 +12,8 @@ export const kafkaVersion = '4.3.1';
 export const natsVersion = 'v2.15.2';
 
 /**
- * Everything that was installed; may be kept elsewhere and shared by several clones. The name does not begin
- * with HIGHWATER_: nodes take such variables for settings, and refuse unknown ones.
+ * The install directory, which checkouts can share through BENCH_PEERS. The variable has no
+ * HIGHWATER_ prefix because nodes would reject it as an unknown setting.
  */
 export const peersPath =
   process.env['BENCH_PEERS'] ?? fileURLToPath(new URL('../results/peers', import.meta.url));
@@ -21,20 +21,20 @@ export const peersPath =
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
 
-/** Why a peer cannot be measured; undefined if it can. */
-export function whyWithoutKafka(): string | undefined {
-  const isThere =
+/** Returns the reason why Kafka cannot run, or undefined if it can. */
+export function kafkaMissingReason(): string | undefined {
+  const isInstalled =
     existsSync(kafkaJars) && readdirSync(kafkaJars).some((name) => name.startsWith('kafka_2.13'));
-  if (!isThere)
-    return `Kafka ${kafkaVersion} is not in ${kafkaJars}: npm run peers brings it (needs mvn and a JDK, 17 or later)`;
-  // The open loop is compiled when it runs, so a JRE is not enough.
+  if (!isInstalled)
+    return `Kafka ${kafkaVersion} is not installed in ${kafkaJars}; run "npm run peers" (needs mvn and JDK 17 or later)`;
+  // ToolHost.java is compiled at launch, so a JRE is not enough.
   if (spawnSync('javac', ['-version'], { stdio: 'ignore' }).status !== 0)
-    return `Kafka ${kafkaVersion} is in ${kafkaJars}, but there is no JDK to run it: javac is not on the path`;
+    return `Kafka ${kafkaVersion} is installed in ${kafkaJars}, but javac is not on the PATH; install a JDK`;
   return undefined;
 }
 
-/** Why NATS cannot be measured; undefined if it can. */
-export function whyWithoutNats(): string | undefined {
+/** Returns the reason why NATS cannot run, or undefined if it can. */
+export function natsMissingReason(): string | undefined {
   if (existsSync(natsServer)) return undefined;
-  return `nats-server ${natsVersion} is not at ${natsServer}: npm run peers brings it (needs go)`;
+  return `nats-server ${natsVersion} is not installed at ${natsServer}; run "npm run peers" (needs Go)`;
 }

@@ -1,4 +1,4 @@
-/** Three servers of NATS with JetStream, each stream on all three. */
+/** Runs a three-server NATS JetStream cluster whose streams have three replicas. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -14,9 +14,9 @@ import { natsServer } from './locations.ts';
 import { PeerProcess } from './peer-process.ts';
 
 const nodeIds = [1, 2, 3];
-/** A code of its API. */
+/** A JetStream API error code. */
 const streamNotFound = 10_059;
-const answersWithinMs = 30_000;
+const requestTimeoutMs = 30_000;
 
 export class NatsCluster {
   readonly servers: readonly string[];
@@ -60,7 +60,7 @@ export class NatsCluster {
     );
     const servers = nodeIds.map((id) => `127.0.0.1:${port(id * 2 - 2)}`);
     try {
-      await Promise.all(nodes.map((node) => node.listens()));
+      await Promise.all(nodes.map((node) => node.waitUntilListening()));
       return new NatsCluster(servers, nodes, await connect({ servers }));
     } catch (error) {
       await Promise.all(nodes.map((node) => node.signal('SIGKILL')));
@@ -68,9 +68,9 @@ export class NatsCluster {
     }
   }
 
-  /** A stream of one subject, its name. */
+  /** Creates a stream whose only subject is its name. */
   async createStream(name: string): Promise<void> {
-    await this.#ask(({ streams }) =>
+    await this.#withRetry(({ streams }) =>
       streams.add({
         name,
         subjects: [name],
@@ -82,8 +82,8 @@ export class NatsCluster {
   }
 
   async deleteStream(name: string): Promise<void> {
-    await this.#ask(({ streams }) =>
-      // An earlier try may have done it.
+    await this.#withRetry(({ streams }) =>
+      // An earlier attempt may already have deleted the stream.
       streams.delete(name).catch((error: unknown) => {
         if (!(error instanceof JetStreamApiError) || error.code !== streamNotFound) throw error;
       }),
@@ -91,15 +91,15 @@ export class NatsCluster {
   }
 
   async count(name: string): Promise<number> {
-    return (await this.#ask(({ streams }) => streams.info(name))).state.messages;
+    return (await this.#withRetry(({ streams }) => streams.info(name))).state.messages;
   }
 
   /** The server that leads a stream. */
   async leader(name: string): Promise<PeerProcess> {
-    return this.#ask(async ({ streams }) => {
+    return this.#withRetry(async ({ streams }) => {
       const { cluster } = await streams.info(name);
       const node = this.nodes[Number((cluster?.leader ?? '').slice(1)) - 1];
-      if (node === undefined) throw new Error(`NATS names no leader of ${name}`);
+      if (node === undefined) throw new Error(`NATS reports no leader for stream "${name}"`);
       return node;
     });
   }
@@ -109,12 +109,14 @@ export class NatsCluster {
     await Promise.all(this.nodes.map((node) => node.signal('SIGKILL')));
   }
 
-  /** The cluster answers once it has a leader of its own, which it may have lost: asked again. */
-  async #ask<Answer>(question: (manager: JetStreamManager) => Promise<Answer>): Promise<Answer> {
-    const deadline = Date.now() + answersWithinMs;
+  /** Retries a management request, which fails while JetStream has no metadata leader. */
+  async #withRetry<Response>(
+    request: (manager: JetStreamManager) => Promise<Response>,
+  ): Promise<Response> {
+    const deadline = Date.now() + requestTimeoutMs;
     for (;;) {
       try {
-        return await question(await jetstreamManager(this.#connection));
+        return await request(await jetstreamManager(this.#connection));
       } catch (error) {
         if (Date.now() > deadline) throw error;
         await new Promise((resolve) => setTimeout(resolve, 250));

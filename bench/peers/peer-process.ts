@@ -1,14 +1,14 @@
-/** A server of a peer: started, watched until it is ready, ended by its own id. */
+/** Starts, probes and signals one Kafka or NATS server process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 
-export interface PeerCommand {
+interface PeerCommand {
   readonly command: string;
   readonly argv: readonly string[];
   readonly logPath: string;
-  /** Where it listens once it is ready. */
+  /** The port that accepts connections once the server is ready. */
   readonly port: number;
 }
 
@@ -32,11 +32,11 @@ export class PeerProcess {
     closeSync(log);
   }
 
-  /** Resolves once the port answers; rejects with the end of the log if the process ends before. */
-  async listens(withinMs = 180_000): Promise<void> {
+  /** Waits until the port accepts connections. On exit or timeout, rejects with the log's tail. */
+  async waitUntilListening(timeoutMs = 180_000): Promise<void> {
     const { port, logPath } = this.#command;
-    const deadline = Date.now() + withinMs;
-    while (!(await answersAt(port))) {
+    const deadline = Date.now() + timeoutMs;
+    while (!(await acceptsConnections(port))) {
       if (this.#child?.exitCode !== null || Date.now() > deadline)
         throw new Error(
           `a peer does not listen on ${port}: ${readFileSync(logPath, 'utf8').slice(-2_000)}`,
@@ -56,7 +56,7 @@ export class PeerProcess {
   }
 }
 
-async function answersAt(port: number): Promise<boolean> {
+async function acceptsConnections(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(1_000) });

@@ -1,10 +1,13 @@
-/** The log of one process: one `writev` in flight, everything else the next, and one fdatasync for all that waits. */
+/**
+ * The bare pipeline's log file. Appends are grouped behind one in-flight `writev`, and one
+ * fdatasync covers all completed writes.
+ */
 import * as files from 'node:fs';
 import { nextBatch } from '../../proto/records/batch-header.ts';
-import type { VerifyAnswer } from './requests.ts';
+import type { VerifyResponse } from './requests.ts';
 
-const writeBytesMax = 8 * 1024 * 1024;
-const writeBuffersMax = 512;
+const maxWriteBytes = 8 * 1024 * 1024;
+const maxWriteBuffers = 512;
 
 export class BareFile {
   readonly #fd: number;
@@ -17,7 +20,7 @@ export class BareFile {
   #isWriting = false;
   #isFlushing = false;
 
-  /** `onStored` is told how many batches are stored since the file was opened. */
+  /** `onStored` receives the total number of batches stored since the file was opened. */
   constructor(path: string, flush: 'os' | 'ack', onStored: (batches: number) => void) {
     this.#fd = files.openSync(path, 'w');
     this.#flush = flush;
@@ -56,7 +59,7 @@ export class BareFile {
     let bytes = 0;
     let count = 0;
     for (const batch of this.#pending) {
-      if (count === writeBuffersMax || (count > 0 && bytes + batch.length > writeBytesMax)) break;
+      if (count === maxWriteBuffers || (count > 0 && bytes + batch.length > maxWriteBytes)) break;
       bytes += batch.length;
       count++;
     }
@@ -78,7 +81,7 @@ export class BareFile {
 }
 
 /** Reads a file of batches from its start and compares every checksum. */
-export function verifyFile(path: string): VerifyAnswer {
+export function verifyFile(path: string): VerifyResponse {
   const fd = files.openSync(path, 'r');
   const piece = Buffer.allocUnsafeSlow(16 * 1024 * 1024);
   let batches = 0;

@@ -1,17 +1,17 @@
-/** A follower: frames in, CRC checked, appended, and how many are stored is told back. */
+/** A bare pipeline follower: verifies and appends each batch, and reports its stored count. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { nextBatch } from '../../proto/records/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
-import { dialFrames } from './bare-frames.ts';
+import { dialFrames } from './bare-transport.ts';
 import type { HopRequest } from './requests.ts';
 
 let socket: Socket | undefined;
 let file: BareFile | undefined;
 
 function take(batch: Buffer): void {
-  if (nextBatch(batch, 0).kind !== 'batch') throw new Error('a follower got a damaged batch');
+  if (nextBatch(batch, 0).kind !== 'batch') throw new Error('follower received a corrupt batch');
   file?.append(batch);
 }
 

@@ -1,12 +1,14 @@
-/** The leader: gRPC in, CRC checked, appended, passed on to two followers, acknowledged when all have it. */
+/**
+ * The bare pipeline's leader: verifies and appends each batch from gRPC, forwards it to two
+ * followers, and acknowledges it once all three have stored it.
+ */
 import net from 'node:net';
 import { ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { nextBatch } from '../../proto/records/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
-import { sendFrame } from './bare-frames.ts';
-import { bareMethod, createServer, widenConnections } from './bare-grpc.ts';
-import type { ConnectAnswer, HopRequest } from './requests.ts';
+import { bareMethod, createServer, sendFrame, widenConnections } from './bare-transport.ts';
+import type { ConnectResponse, HopRequest } from './requests.ts';
 
 interface Hop {
   readonly socket: net.Socket;
@@ -32,12 +34,12 @@ function begin(path: string, flush: 'os' | 'ack'): void {
 }
 
 function take(batch: Buffer): void {
-  if (nextBatch(batch, 0).kind !== 'batch') throw new Error('the leader got a damaged batch');
+  if (nextBatch(batch, 0).kind !== 'batch') throw new Error('leader received a corrupt batch');
   file?.append(batch);
   for (const { socket } of followers) sendFrame(socket, [batch]);
 }
 
-/** One message a turn tells how many batches all three have. */
+/** Sends at most one cumulative acknowledgement per event-loop tick. */
 function acknowledge(): void {
   if (isDue) return;
   isDue = true;
@@ -52,7 +54,7 @@ function acknowledge(): void {
   });
 }
 
-/** A follower says after each turn how many batches it has stored: four bytes, the last ones count. */
+/** Followers send their stored batch count as 4-byte integers. Only the latest one matters. */
 function onFollower(socket: net.Socket): void {
   const hop: Hop = { socket, stored: 0 };
   followers.push(hop);
@@ -66,7 +68,7 @@ function onFollower(socket: net.Socket): void {
   });
 }
 
-async function listen(): Promise<ConnectAnswer> {
+async function listen(): Promise<ConnectResponse> {
   const server = createServer();
   server.addService(bareMethod, {
     produce: (stream: ServerDuplexStream<Buffer, Buffer>) => {

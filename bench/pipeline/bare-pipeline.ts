@@ -1,15 +1,19 @@
-/** The bare pipeline as a bench uses it: four processes, and rounds that are checked afterwards. */
+/**
+ * The bare pipeline, a baseline for replicated writes: a producer, a leader and two followers that
+ * make the same network hops and disk writes as Highwater, with no broker logic.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { cpuSecondsOf } from '../harness/process-usage.ts';
-import { warmMemory } from '../harness/warm-memory.ts';
+import type { BenchContext } from '../harness/bench.ts';
+import { cpuSecondsOf } from '../harness/machine.ts';
+import { warmMemory } from '../harness/page-cache.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import type {
-  ConnectAnswer,
+  ConnectResponse,
   HopRequest,
-  SendAnswer,
   SendRequest,
-  VerifyAnswer,
+  SendResponse,
+  VerifyResponse,
 } from './requests.ts';
 
 export interface PipelineRound {
@@ -20,16 +24,16 @@ export interface PipelineRound {
 
 export interface PipelineResult {
   readonly megabytesPerSecond: number;
-  /** CPU seconds per GB acknowledged: the producer; the leader and both followers together; the leader. */
+  /** CPU seconds per acknowledged GB. `nodesCpuPerGB` sums the leader and both followers. */
   readonly producerCpuPerGB: number;
   readonly nodesCpuPerGB: number;
   readonly leaderCpuPerGB: number;
-  /** What was not as it should be; empty for a valid round. */
-  readonly faults: readonly string[];
+  /** Verification failures. Empty for a valid round. */
+  readonly errors: readonly string[];
 }
 
-/** CPU seconds from now on, of a producer and of nodes, the first of which leads; the result gives them for so many bytes. */
-export function cpuFromNow(
+/** Starts measuring CPU and returns a function that reads it per GB. `nodes[0]` is the leader. */
+export function startCpuMeter(
   producer: { readonly pid: number },
   nodes: readonly { readonly pid: number }[],
 ): (bytes: number) => Pick<PipelineResult, `${'producer' | 'nodes' | 'leader'}CpuPerGB`> {
@@ -38,14 +42,14 @@ export function cpuFromNow(
     const [producerCpuPerGB = 0, ...each] = before.map(
       ({ pid, seconds }) => (cpuSecondsOf(pid) - seconds) / (bytes / 1e9),
     );
-    const nodesCpuPerGB = each.reduce((sum, one) => sum + one, 0);
+    const nodesCpuPerGB = each.reduce((sum, cpu) => sum + cpu, 0);
     return { producerCpuPerGB, nodesCpuPerGB, leaderCpuPerGB: each[0] ?? 0 };
   };
 }
 
 export class BarePipeline {
   readonly #directory: string;
-  readonly #producer: Worker<SendRequest, SendAnswer>;
+  readonly #producer: Worker<SendRequest, SendResponse>;
   readonly #hops: readonly Worker<HopRequest, unknown>[];
   readonly #grpcPort: number;
   #rounds = 0;
@@ -61,41 +65,41 @@ export class BarePipeline {
     this.#producer = startWorker(new URL('./bare-producer.ts', import.meta.url));
   }
 
-  /** Starts the processes; files go below the directory. */
+  /** Starts the four processes, which keep their files in `directory`. */
   static async start(directory: string): Promise<BarePipeline> {
     const leader = startWorker<HopRequest, unknown>(new URL('./bare-leader.ts', import.meta.url));
     const followers = [0, 1].map(() =>
       startWorker<HopRequest, unknown>(new URL('./bare-follower.ts', import.meta.url)),
     );
-    const ports = (await leader.ask({ kind: 'connect' })) as ConnectAnswer;
+    const ports = (await leader.call({ kind: 'connect' })) as ConnectResponse;
     await Promise.all(
-      followers.map((hop) => hop.ask({ kind: 'connect', leaderPort: ports.framePort })),
+      followers.map((hop) => hop.call({ kind: 'connect', leaderPort: ports.framePort })),
     );
     return new BarePipeline(directory, [leader, ...followers], ports.grpcPort);
   }
 
-  /** One round into fresh files, which are read again and removed. */
+  /** Runs one round, then verifies and deletes its files. */
   async run({ flush, batchBytes, count }: PipelineRound): Promise<PipelineResult> {
     const round = this.#rounds++;
     const paths = this.#hops.map((_, index) => join(this.#directory, `bare-${round}-${index}`));
-    const each = <Answer>(ask: (path: string) => HopRequest): Promise<Answer[]> =>
+    const each = <Response>(call: (path: string) => HopRequest): Promise<Response[]> =>
       Promise.all(
-        this.#hops.map((hop, index) => hop.ask(ask(paths[index] ?? '')) as Promise<Answer>),
+        this.#hops.map((hop, index) => hop.call(call(paths[index] ?? '')) as Promise<Response>),
       );
     await each((path) => ({ kind: 'begin', path, flush }));
     await warmMemory(this.#directory, 3 * count * batchBytes);
-    const cpuFor = cpuFromNow(this.#producer, this.#hops);
-    const sent = await this.#producer.ask({ grpcPort: this.#grpcPort, batchBytes, count });
+    const cpuFor = startCpuMeter(this.#producer, this.#hops);
+    const sent = await this.#producer.call({ grpcPort: this.#grpcPort, batchBytes, count });
     const bytes = count * batchBytes;
     const cpu = cpuFor(bytes);
-    const found = await each<VerifyAnswer>((path) => ({ kind: 'verify', path }));
+    const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path }));
     await Promise.all(paths.map((path) => rm(path)));
-    const isWhole = (file: VerifyAnswer): boolean =>
+    const isWhole = (file: VerifyResponse): boolean =>
       file.batches === count && file.bytes === bytes && file.damaged === 0;
     return {
       megabytesPerSecond: bytes / 1e6 / sent.seconds,
       ...cpu,
-      faults: found
+      errors: found
         .filter((file) => !isWhole(file))
         .map((file) => `bare: ${file.batches} of ${count} batches, ${file.damaged} damaged`),
     };
@@ -103,5 +107,24 @@ export class BarePipeline {
 
   async close(): Promise<void> {
     await Promise.all([this.#producer, ...this.#hops].map((worker) => worker.close()));
+  }
+}
+
+/** Starts a bare pipeline and the system under test, calls `measure`, and always closes both. */
+export async function withBarePipeline<Ours extends { close(): Promise<void> }, Result>(
+  context: BenchContext,
+  startOurs: (directory: string) => Promise<Ours>,
+  measure: (sides: { readonly bare: BarePipeline; readonly ours: Ours }) => Promise<Result>,
+): Promise<Result> {
+  const bare = await BarePipeline.start(await context.freshDirectory('bare'));
+  try {
+    const ours = await startOurs(await context.freshDirectory('cluster'));
+    try {
+      return await measure({ bare, ours });
+    } finally {
+      await ours.close();
+    }
+  } finally {
+    await bare.close();
   }
 }

@@ -1,24 +1,24 @@
-/** The producer: ready-made batches over one grpc-js stream, as many under way as the bound allows. */
+/** The bare pipeline's producer: streams pre-built batches over grpc-js, up to `inFlightBytes`. */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from '../log/batches.ts';
-import { openStream } from './bare-grpc.ts';
-import { inFlightBytes, type SendAnswer, type SendRequest } from './requests.ts';
+import { openStream } from './bare-transport.ts';
+import { inFlightBytes, type SendRequest, type SendResponse } from './requests.ts';
 
 let stream: ClientDuplexStream<Buffer, Buffer> | undefined;
 
-async function send({ grpcPort, batchBytes, count }: SendRequest): Promise<SendAnswer> {
+async function send({ grpcPort, batchBytes, count }: SendRequest): Promise<SendResponse> {
   const pool = BatchPool.of(batchBytes);
   stream ??= openStream(grpcPort);
   const open = stream;
-  const room = Math.max(1, Math.floor(inFlightBytes / batchBytes));
-  const began = performance.now();
+  const capacity = Math.max(1, Math.floor(inFlightBytes / batchBytes));
+  const startedAt = performance.now();
   const acknowledged = await new Promise<number>((resolve, reject) => {
     let sent = 0;
     let acked = 0;
     let isWaiting = false;
     const push = (): void => {
-      while (!isWaiting && sent < count && sent - acked < room) {
+      while (!isWaiting && sent < count && sent - acked < capacity) {
         if (open.write(pool.at(sent++))) continue;
         isWaiting = true;
         open.once('drain', () => {
@@ -38,7 +38,7 @@ async function send({ grpcPort, batchBytes, count }: SendRequest): Promise<SendA
     push();
   });
   open.removeAllListeners('error');
-  return { seconds: (performance.now() - began) / 1000, acknowledged };
+  return { seconds: (performance.now() - startedAt) / 1000, acknowledged };
 }
 
 serveWorker(send);

@@ -1,49 +1,49 @@
-/** What a bench asks of the processes of the bare pipeline, and what they answer. */
+/** Messages between a benchmark and the bare pipeline's processes. */
 
-/** The file of the next round, empty. */
-export interface BeginRequest {
+/** Opens an empty file for the next round. */
+interface BeginRequest {
   readonly kind: 'begin';
   readonly path: string;
   readonly flush: 'os' | 'ack';
 }
 
-/** Reads the file of the round again. */
-export interface VerifyRequest {
+/** Reads back a round's file and verifies its checksums. */
+interface VerifyRequest {
   readonly kind: 'verify';
   readonly path: string;
 }
 
-/** Batches found in a file, and how many of them have another checksum than their head says. */
-export interface VerifyAnswer {
+/** The valid batches in a file. `damaged` is nonzero if a corrupt or partial batch follows them. */
+export interface VerifyResponse {
   readonly batches: number;
   readonly bytes: number;
   readonly damaged: number;
 }
 
-/** A leader starts to listen on both its ports; a follower dials the leader. */
-export interface ConnectRequest {
+/** Makes the leader listen on both its ports, or a follower connect to `leaderPort`. */
+interface ConnectRequest {
   readonly kind: 'connect';
   readonly leaderPort?: number;
 }
 
-export interface ConnectAnswer {
+export interface ConnectResponse {
   readonly grpcPort: number;
   readonly framePort: number;
 }
 
 export type HopRequest = ConnectRequest | BeginRequest | VerifyRequest;
 
-/** So many batches of one size, until the last of them is acknowledged. */
+/** Sends `count` batches and waits for the last acknowledgement. */
 export interface SendRequest {
   readonly grpcPort: number;
   readonly batchBytes: number;
   readonly count: number;
 }
 
-export interface SendAnswer {
+export interface SendResponse {
   readonly seconds: number;
   readonly acknowledged: number;
 }
 
-/** Bytes that a producer has under way at most, here and in the benches that compare with it. */
+/** In-flight limit of the bare producer and of the raw client that is compared with it. */
 export const inFlightBytes = 64 * 1024 * 1024;

@@ -1,11 +1,10 @@
-/** What the public client's producer reaches, against the bare pipeline of the same hops. */
+/** Compares the public producer's throughput with the bare pipeline's. */
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { interleave, isSettled, ratios, settle } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
-import { memoryIsWarm, roundBytesMax } from '../harness/warm-memory.ts';
-import { LoadCluster, type RoundResult, settlingIn } from '../load/load-cluster.ts';
+import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
+import { interleave, median, ratios, warmUpNote, warmUpUntilStable } from '../harness/rounds.ts';
+import { LoadCluster, type RoundResult, warmUpLoad } from '../load/load-cluster.ts';
 import type { BarePipeline } from '../pipeline/bare-pipeline.ts';
-import { besideBare } from '../pipeline/beside-bare.ts';
+import { withBarePipeline } from '../pipeline/bare-pipeline.ts';
 
 const batchBytes = 512 * 1024;
 const inFlightBytes = 16 * 1024 * 1024;
@@ -20,18 +19,19 @@ type FormName = (typeof forms)[number]['name'];
 export const produceBench: Bench = {
   name: 'produce',
   purpose:
-    'The public producer at acks=all, three nodes, against a bare pipeline of the same hops.',
+    'Producer throughput at acks=all on three nodes, relative to a pipeline with no broker logic.',
   goals: [
     {
       key: 'batch_1KB_vs_bare',
       goal: { atLeast: 0.8 },
-      meaning: 'sendBatch, 1 KB records, page cache, ÷ the bare pipeline at 512 KiB',
+      meaning:
+        'sendBatch throughput with 1 KB records ÷ the bare pipeline with 512 KiB batches, flush=os',
     },
     { key: 'batch_100B_vs_bare', goal: { atLeast: 0.5 }, meaning: 'the same with 100 B records' },
     {
       key: 'send_1KB_vs_batch',
       goal: { atLeast: 0.5 },
-      meaning: 'one promise for each record, 10,000 in flight, ÷ sendBatch',
+      meaning: 'throughput of one send per record (10,000 in flight) ÷ sendBatch',
     },
     {
       key: 'cpu_s_per_GB_client',
@@ -40,7 +40,7 @@ export const produceBench: Bench = {
     },
   ],
   run: (context) =>
-    besideBare(
+    withBarePipeline(
       context,
       (directory) => LoadCluster.start(directory, context.invalid),
       (sides) => measure(context, sides),
@@ -53,7 +53,7 @@ interface Sides {
 }
 
 async function measure(context: BenchContext, { bare, ours }: Sides): Promise<BenchOutcome> {
-  const bytes = roundBytesMax;
+  const bytes = maxRoundBytes;
   const results = new Map<FormName, RoundResult[]>(forms.map(({ name }) => [name, []]));
   const bareCpu: number[] = [];
   const contenders = [
@@ -62,7 +62,7 @@ async function measure(context: BenchContext, { bare, ours }: Sides): Promise<Be
       measure: async (): Promise<number> => {
         const count = Math.floor(bytes / batchBytes);
         const result = await bare.run({ flush: 'os', batchBytes, count });
-        for (const fault of result.faults) context.invalid(fault);
+        for (const error of result.errors) context.invalid(error);
         bareCpu.push(result.producerCpuPerGB);
         context.progress(`bare: ${result.megabytesPerSecond.toFixed(0)} MB/s`);
         return result.megabytesPerSecond;
@@ -86,11 +86,11 @@ async function measure(context: BenchContext, { bare, ours }: Sides): Promise<Be
       },
     })),
   ];
-  const settling = settlingIn(context.isQuick);
-  await ours.settleIn(settling);
+  const settling = warmUpLoad(context.isQuick);
+  await ours.warmUp(settling);
   const small = Math.floor(settling.bytes / settling.batchBytes);
   await bare.run({ flush: 'os', batchBytes: settling.batchBytes, count: small });
-  await settle(context.isQuick ? 3 : 4, contenders);
+  await warmUpUntilStable(context.isQuick ? 3 : 4, contenders);
   for (const list of [...results.values(), bareCpu]) list.length = 0;
   const rounds = await interleave(context.isQuick ? 3 : 11, contenders);
   const samples: Record<string, readonly number[]> = {
@@ -114,12 +114,12 @@ async function measure(context: BenchContext, { bare, ours }: Sides): Promise<Be
 }
 
 const parity: BenchOutcome['parity'] = {
-  page_cache: memoryIsWarm,
-  warm_up: isSettled,
+  page_cache: pageCacheNote,
+  warm_up: warmUpNote,
   connections:
-    'stay open: the stream of the bare producer for all rounds, the product’s for each topic, a tenth more records before the clock runs',
-  processes: 'producer, and three nodes each, on both sides',
-  client: 'the built package at its public surface, defaults but for the memory bound',
+    'opened before timing: once for the bare producer, and per topic for Highwater, which first sends 10% extra records',
+  processes: 'one producer and three nodes on each side',
+  client: 'public API of the compiled package; defaults except the producer buffer limit',
   replicas: 3,
   acks: 'all: in the page cache of the leader and both followers',
   flush: 'os',
@@ -127,6 +127,6 @@ const parity: BenchOutcome['parity'] = {
   in_flight: 'sendBatch: 16 MiB; send: 10,000 records; bare: 64 MiB',
   records: 'random bytes, 1,024 or 100 B, no key; calls of sendBatch are of 1 MiB',
   bare: 'grpc-js 1.14.7 in (1 MiB windows), framed sockets out, writev, CRC-32C at each hop, 512 KiB batches',
-  checked: 'every record of every replica read again, counted, its checksum summed',
-  cpu: 'user and system of all threads, from first send to last acknowledgement',
+  checked: 'every replica is read back and its record count and checksum are verified',
+  cpu: 'user and system time of all threads, from the first send to the last acknowledgement',
 };

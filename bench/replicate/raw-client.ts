@@ -1,6 +1,6 @@
 /**
- * The client process: ready-made batches over the produce stream of a leader, as many under way as the
- * bound allows; afterwards every replica is read and each checksum compared with that of the batch sent.
+ * Worker process that uses the produce and fetch streams directly, without the client library. It
+ * sends pre-built batches, verifies replicas and simulates stalled consumers.
  */
 
 import { type FetchResponse, fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
@@ -35,22 +35,22 @@ export type ClientRequest =
       readonly count: number;
     }
   | { readonly kind: 'stall'; readonly address: string; readonly topicId: string }
-  /** Those that were to stall read again: each has to get something. */
-  | { readonly kind: 'go-on' };
+  /** Resumes the stalled consumers and checks that each receives data. */
+  | { readonly kind: 'resume' };
 
-export interface ClientAnswer {
+export interface ClientResponse {
   readonly seconds: number;
   /** Batches acknowledged, or found with the checksum they were sent with. */
   readonly batches: number;
-  readonly faults: readonly string[];
+  readonly errors: readonly string[];
 }
 
 const connector = new GrpcConnector({ clock: nodeClock });
 const channels = new Map<string, RpcChannel>();
 const partition = partitionNumber(0);
-/** Given again as it is used up. */
+/** Fetch flow-control credit, replenished as it is used. */
 const creditBytes = 16 * 1024 * 1024;
-const verifyMsMax = 60_000;
+const verifyTimeoutMs = 60_000;
 
 function channelTo(address: string): RpcChannel {
   let channel = channels.get(address);
@@ -63,18 +63,18 @@ function channelTo(address: string): RpcChannel {
 
 type Send = Extract<ClientRequest, { kind: 'send' }>;
 
-async function send({ address, topicId, batchBytes, count }: Send): Promise<ClientAnswer> {
+async function send({ address, topicId, batchBytes, count }: Send): Promise<ClientResponse> {
   const pool = BatchPool.of(batchBytes);
-  const room = Math.max(1, Math.floor(inFlightBytes / batchBytes));
-  const faults: string[] = [];
-  await leads(address, topicId);
-  const began = performance.now();
+  const capacity = Math.max(1, Math.floor(inFlightBytes / batchBytes));
+  const errors: string[] = [];
+  await waitForLeadership(address, topicId);
+  const startedAt = performance.now();
   const acknowledged = await new Promise<number>((resolve) => {
     let sent = 0;
     let decided = 0;
     let isFull = false;
     const push = (): void => {
-      while (!isFull && sent < count && sent - decided < room) {
+      while (!isFull && sent < count && sent - decided < capacity) {
         isFull = !stream.send({
           requestId: sent,
           acks: 'all',
@@ -87,12 +87,12 @@ async function send({ address, topicId, batchBytes, count }: Send): Promise<Clie
       }
     };
     const onMessage = (response: ProduceResponse): void => {
-      const fault = faultOf(response, decided);
-      if (fault !== undefined && faults.length < 5) faults.push(fault);
+      const error = checkResponse(response, decided);
+      if (error !== undefined && errors.length < 5) errors.push(error);
       decided++;
       if (decided < count) return push();
       stream.end();
-      resolve(decided - faults.length);
+      resolve(decided - errors.length);
     };
     const stream = channelTo(address).stream(produceService.produceStream, {
       onMessage,
@@ -101,17 +101,17 @@ async function send({ address, topicId, batchBytes, count }: Send): Promise<Clie
         push();
       },
       onClose: (error) => {
-        if (decided < count) faults.push(`the produce stream ended: ${error?.message ?? ''}`);
-        resolve(decided - faults.length);
+        if (decided < count) errors.push(`the produce stream ended: ${error?.message ?? ''}`);
+        resolve(decided - errors.length);
       },
     });
     push();
   });
-  return { seconds: (performance.now() - began) / 1000, batches: acknowledged, faults };
+  return { seconds: (performance.now() - startedAt) / 1000, batches: acknowledged, errors };
 }
 
-/** The broker may not have heard yet that it leads a topic made a moment ago. */
-async function leads(address: string, topicId: string): Promise<void> {
+/** Waits for the broker to learn that it leads the newly created topic. */
+async function waitForLeadership(address: string, topicId: string): Promise<void> {
   const at = { kind: 'latest', value: true } as const;
   const query = { topicId: topicId as TopicId, topic: '', partition, at };
   for (let attempt = 0; attempt < 500; attempt++) {
@@ -125,50 +125,59 @@ async function leads(address: string, topicId: string): Promise<void> {
   }
 }
 
-/** Answers come in the order of the requests here: one partition, one stream. */
-function faultOf({ requestId, partitions }: ProduceResponse, expected: number): string | undefined {
+/**
+ * Describes what is wrong with a response, if anything. With one partition and one stream,
+ * responses must arrive in request order.
+ */
+function checkResponse(
+  { requestId, partitions }: ProduceResponse,
+  expected: number,
+): string | undefined {
   const outcome = partitions[0]?.outcome;
-  if (outcome?.kind !== 'receipt') return `refused: ${JSON.stringify(outcome?.value)}`;
+  if (outcome?.kind !== 'receipt') return `rejected: ${JSON.stringify(outcome?.value)}`;
   const { baseOffset } = outcome.value;
   if (requestId === expected && baseOffset === expected) return undefined;
-  return `request ${requestId} got offset ${baseOffset} as answer ${expected}`;
+  return `expected request ID and offset ${expected}, got request ${requestId} at offset ${baseOffset}`;
 }
 
 type Verify = Extract<ClientRequest, { kind: 'verify' }>;
 
-/** Reads one replica from its start until it has given as many batches as were acknowledged. */
-async function verify({ address, topicId, batchBytes, count }: Verify): Promise<ClientAnswer> {
+/** Reads `count` batches from one replica and compares their CRCs with those sent. */
+async function verify({ address, topicId, batchBytes, count }: Verify): Promise<ClientResponse> {
   const pool = BatchPool.of(batchBytes);
-  const faults: string[] = [];
-  const began = performance.now();
-  const timeout = AbortSignal.timeout(verifyMsMax);
+  const errors: string[] = [];
+  const startedAt = performance.now();
+  const timeout = AbortSignal.timeout(verifyTimeoutMs);
   let found = 0;
   await new Promise<void>((resolve) => {
     let used = 0;
     const stream = startReading(address, topicId, {
       onMessage: (message) => {
         const { batches, bytes } = matching(message, pool, found);
-        if (batches === undefined) faults.push(`${address}: batch ${found} or the next differ`);
+        if (batches === undefined)
+          errors.push(
+            `${address}: fetch failed or returned unexpected data at or after batch ${found}`,
+          );
         found += batches ?? 0;
         used += bytes;
         if (found >= count || batches === undefined) return stream.cancel();
         if (used < creditBytes / 2) return;
-        stream.send({ ...nothing, creditBytes: used });
+        stream.send({ ...emptyFetch, creditBytes: used });
         used = 0;
       },
       onClose: () => resolve(),
     });
     timeout.onabort = () => {
-      faults.push(`${address}: only ${found} batches of ${count} came`);
+      errors.push(`${address}: timed out after reading ${found} of ${count} batches`);
       stream.cancel();
     };
-    stream.send({ ...nothing, creditBytes });
+    stream.send({ ...emptyFetch, creditBytes });
   });
   timeout.onabort = null;
-  return { seconds: (performance.now() - began) / 1000, batches: found, faults };
+  return { seconds: (performance.now() - startedAt) / 1000, batches: found, errors };
 }
 
-/** How many batches a message holds, if they are those that were sent next. */
+/** Counts a response's batches. `batches` is undefined on a mismatch or a fetch failure. */
 function matching(
   message: FetchResponse,
   pool: BatchPool,
@@ -190,7 +199,13 @@ function matching(
   return { batches: failed ? undefined : batches, bytes: bytes.length };
 }
 
-const nothing = { start: [], stop: [], creditBytes: 0, level: 'any', maxMessageBytes: 0 } as const;
+const emptyFetch = {
+  start: [],
+  stop: [],
+  creditBytes: 0,
+  level: 'any',
+  maxMessageBytes: 0,
+} as const;
 
 function startReading(
   address: string,
@@ -204,35 +219,35 @@ function startReading(
   const start = [
     { topicId: topicId as TopicId, topic: '', partition, offset: offset(0), maxBytes: 0 },
   ];
-  stream.send({ ...nothing, start });
+  stream.send({ ...emptyFetch, start });
   return stream;
 }
 
-/** For each stalled consumer: lets it go on, and resolves to what is wrong with it. */
+/** One function per stalled consumer, which resumes it and returns its errors. */
 const stalled: (() => Promise<string[]>)[] = [];
 
-/** A consumer that grants a lot and takes nothing. */
-function stall(address: string, topicId: string): ClientAnswer {
+/** Opens a fetch stream that grants 1 GiB of credit and then reads nothing. */
+function stall(address: string, topicId: string): ClientResponse {
   const verdict = new Promise<string[]>((resolve) => {
     const stream = startReading(address, topicId, {
       onMessage(message) {
         if (message.batches.some(({ length }) => length > 0)) resolve([]);
       },
-      onClose: (error) => resolve([`a stalled consumer was let go: ${error?.message ?? ''}`]),
+      onClose: (error) => resolve([`a stalled consumer was disconnected: ${error?.message ?? ''}`]),
     });
     stream.pause();
-    stream.send({ ...nothing, creditBytes: 2 ** 30 });
+    stream.send({ ...emptyFetch, creditBytes: 2 ** 30 });
     stalled.push(() => {
       stream.resume();
       return verdict.finally(() => stream.cancel());
     });
   });
-  return { seconds: 0, batches: 0, faults: [] };
+  return { seconds: 0, batches: 0, errors: [] };
 }
 
-async function goOn(): Promise<ClientAnswer> {
-  const faults = await Promise.all(stalled.splice(0).map((resume) => resume()));
-  return { seconds: 0, batches: 0, faults: faults.flat() };
+async function resumeStalled(): Promise<ClientResponse> {
+  const errors = await Promise.all(stalled.splice(0).map((resume) => resume()));
+  return { seconds: 0, batches: 0, errors: errors.flat() };
 }
 
 serveWorker((request: ClientRequest) => {
@@ -243,7 +258,7 @@ serveWorker((request: ClientRequest) => {
       return verify(request);
     case 'stall':
       return stall(request.address, request.topicId);
-    case 'go-on':
-      return goOn();
+    case 'resume':
+      return resumeStalled();
   }
 });

@@ -2,10 +2,13 @@ import type { Bench } from '../harness/bench.ts';
 import { grpcGoals, runGrpc } from './grpc.ts';
 import { linkGoals, runLink } from './link.ts';
 
-/** Both wires against the plainest thing that moves the same bytes. */
+/**
+ * Compares the client and inter-node transports with minimal baselines that move the same bytes.
+ */
 export const transportBench: Bench = {
   name: 'transport',
-  purpose: 'The gRPC stream against bare grpc-js and the peer link against plain sockets.',
+  purpose:
+    'Throughput of the gRPC stream relative to plain grpc-js, and of the peer link relative to TCP.',
   goals: [...grpcGoals, ...linkGoals],
   async run(context) {
     const grpc = await runGrpc(context);

@@ -1,4 +1,6 @@
-/** The receiving process: a server of the product and a bare grpc-js server at its default windows. */
+/**
+ * Receiver process: runs Highwater's gRPC server and a plain grpc-js server with default windows.
+ */
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { GrpcServer } from '../../proto/rpc/grpc/server.ts';
@@ -11,27 +13,27 @@ export interface ReceiverPorts {
   readonly bare: number;
 }
 
-/** Counts the messages of one run; the last one says that it is. */
+/** Counts the messages of one run. */
 class Counter {
   #messages = 0;
   #payloadBytes = 0;
-  #differing = 0;
+  #mismatches = 0;
 
-  /** The tally, at the last message. */
+  /** Counts a message. On the last one of a run, returns the tally and resets. */
   add(header: Buffer, payload: Buffer): Tally | undefined {
     this.#messages++;
     this.#payloadBytes += payload.length;
     const checksum = header.readUInt32BE(4);
-    if (checksum !== 0 && checksum !== crc32c(payload)) this.#differing++;
+    if (checksum !== 0 && checksum !== crc32c(payload)) this.#mismatches++;
     if (header.readUInt32BE(0) > 0) return undefined;
     const tally = {
       messages: this.#messages,
       payloadBytes: this.#payloadBytes,
-      differing: this.#differing,
+      mismatches: this.#mismatches,
     };
     this.#messages = 0;
     this.#payloadBytes = 0;
-    this.#differing = 0;
+    this.#mismatches = 0;
     return tally;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The sending process. Both contenders send the same bytes and obey what their stream says of its
- * buffer; the clock stops when the receiver has counted the last message.
+ * Sender process. Both contenders send the same bytes and respect backpressure. Timing stops when
+ * the receiver confirms the last message.
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { crc32c } from '../../proto/records/crc32c.ts';
@@ -29,11 +29,11 @@ export interface SendRequest {
   readonly isChecked: boolean;
 }
 
-export interface SendAnswer extends Tally {
+export interface SendResponse extends Tally {
   readonly elapsedMs: number;
 }
 
-/** 16 MiB of random bytes, header included, used in turn: neither side sends from a warm cache line. */
+/** 16 MiB of random messages per size, used in rotation so that they are not in the CPU cache. */
 const slabs = new Map<number, readonly Buffer[]>();
 
 function messageAt(request: SendRequest, index: number): Buffer {
@@ -44,7 +44,7 @@ function messageAt(request: SendRequest, index: number): Buffer {
     slabs.set(messageBytes, slab);
   }
   const message = slab[index % slab.length];
-  if (message === undefined) throw new Error('there is always a message');
+  if (message === undefined) throw new Error('message index is out of range');
   const checksum = isChecked ? crc32c(message.subarray(headerBytes)) : 0;
   writeHeader(message, count - 1 - index, checksum);
   return message;
@@ -105,7 +105,8 @@ function sendBare(request: SendRequest): Promise<Tally> {
     let index = 0;
     const push = () => {
       while (index < request.count) {
-        // A buffer may be in use until it is sent, so a header is written into a message of its own turn.
+        // A buffer is in use until it is sent, so each header goes into the next buffer of the
+        // ring.
         if (!stream.write(messageAt(request, index++))) {
           stream.once('drain', push);
           return;
@@ -116,7 +117,7 @@ function sendBare(request: SendRequest): Promise<Tally> {
   });
 }
 
-serveWorker(async (request: SendRequest): Promise<SendAnswer> => {
+serveWorker(async (request: SendRequest): Promise<SendResponse> => {
   globalThis.gc?.();
   const started = performance.now();
   const tally = await (request.via === 'ours' ? sendOurs(request) : sendBare(request));

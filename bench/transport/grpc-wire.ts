@@ -1,7 +1,7 @@
-/** What both contenders of the gRPC bench send: a request, then so many messages, then a count back. */
+/** The gRPC benchmark's protocol: the sender streams messages and the receiver returns a tally. */
 import type { RpcCodec, StreamMethod } from '../../proto/runtime/rpc.ts';
 
-/** A message in two parts, as the product has it: a small encoded header and a payload. */
+/** A small header and a payload, like Highwater's own messages. */
 export interface BenchMessage {
   readonly header: Buffer;
   readonly payload: Buffer;
@@ -17,7 +17,7 @@ const messageCodec: RpcCodec<BenchMessage> = {
   }),
 };
 
-/** The stream of the product. The caller sends; the server answers once, when all have come. */
+/** The method as declared for Highwater's RPC layer. The server responds after the last message. */
 export const pour: StreamMethod<BenchMessage, BenchMessage> = {
   kind: 'stream',
   path: '/bench.v1.Transport/Pour',
@@ -25,7 +25,7 @@ export const pour: StreamMethod<BenchMessage, BenchMessage> = {
   response: messageCodec,
 };
 
-/** The same over grpc-js alone, with buffers as messages. */
+/** The same method for plain grpc-js, with Buffers as messages. */
 export const bareMethod = {
   pour: {
     path: '/bench.v1.Transport/Pour',
@@ -38,12 +38,12 @@ export const bareMethod = {
   },
 };
 
-/** What the receiver has counted, as one answer. */
+/** The receiver's totals for one run. */
 export interface Tally {
   readonly messages: number;
   readonly payloadBytes: number;
-  /** Messages whose checksum differs from their header's; only of checked runs. */
-  readonly differing: number;
+  /** Number of checksum mismatches. Counted only in checked runs. */
+  readonly mismatches: number;
 }
 
 export function encodeTally(tally: Tally): Buffer {
@@ -54,7 +54,7 @@ export function decodeTally(bytes: Buffer): Tally {
   return JSON.parse(bytes.toString()) as Tally;
 }
 
-/** The first bytes of each header: how many messages follow this one, and the checksum or 0. */
+/** Writes the number of messages still to come and the payload checksum (0 if unchecked). */
 export function writeHeader(header: Buffer, left: number, checksum: number): void {
   header.writeUInt32BE(left, 0);
   header.writeUInt32BE(checksum, 4);

@@ -1,13 +1,12 @@
 /**
- * Our gRPC stream against a bare grpc-js stream of buffers at its default windows: the same bytes from
- * one process to another, as a client produces to a broker.
+ * Compares Highwater's gRPC stream with a plain grpc-js stream that uses default windows. One
+ * process streams to another, as a producer does to a broker.
  */
 import type { BenchContext, BenchOutcome, Goal } from '../harness/bench.ts';
-import { interleave, ratios } from '../harness/rounds.ts';
-import { median } from '../harness/statistics.ts';
+import { interleave, median, ratios } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import type { ReceiverPorts } from './grpc-receiver.ts';
-import type { SendAnswer, SendRequest } from './grpc-sender.ts';
+import type { SendRequest, SendResponse } from './grpc-sender.ts';
 
 const sizes = [
   { name: '16K', messageBytes: 16 * 1024, goal: 1.5 },
@@ -19,12 +18,11 @@ const contenders = ['ours', 'bare'] as const;
 export const grpcGoals: readonly Goal[] = sizes.map(({ name, goal }) => ({
   key: `grpc_${name}_vs_bare`,
   goal: { atLeast: goal },
-  meaning: `our gRPC stream ÷ a bare grpc-js stream of buffers at its default windows, ${name} messages`,
+  meaning: `gRPC stream throughput ÷ plain grpc-js with default windows, ${name} messages`,
 }));
 
-type Sender = Worker<SendRequest, SendAnswer>;
+type Sender = Worker<SendRequest, SendResponse>;
 
-/** Measures the keys of gRPC. */
 export async function runGrpc(context: BenchContext): Promise<BenchOutcome> {
   const receiver = startWorker<object, ReceiverPorts>(
     new URL('./grpc-receiver.ts', import.meta.url),
@@ -33,7 +31,7 @@ export async function runGrpc(context: BenchContext): Promise<BenchOutcome> {
   const figures: Record<string, number> = {};
   const samples: Record<string, readonly number[]> = {};
   try {
-    const ports = await receiver.ask({});
+    const ports = await receiver.call({});
     for (const { name, messageBytes } of sizes) {
       context.progress(`gRPC ${name}`);
       const run = (via: 'ours' | 'bare', bytes: number, isChecked: boolean) => {
@@ -45,7 +43,7 @@ export async function runGrpc(context: BenchContext): Promise<BenchOutcome> {
         name: via,
         measure: () => run(via, bytes, false),
       }));
-      await interleave(1, measured); // The compiler settles first.
+      await interleave(1, measured); // JIT warm-up.
       const rounds = await interleave(context.isQuick ? 7 : 15, measured);
       const key = `grpc_${name}_vs_bare`;
       samples[key] = ratios(rounds.ours, rounds.bare);
@@ -62,23 +60,24 @@ export async function runGrpc(context: BenchContext): Promise<BenchOutcome> {
   return { figures, samples, parity };
 }
 
-/** MB of payload a second, counted whole. */
+/** Runs one round, checks that everything arrived, and returns payload MB/s. */
 async function measure(
   context: BenchContext,
   sender: Sender,
   request: SendRequest,
 ): Promise<number> {
-  const { elapsedMs, payloadBytes, messages, differing } = await sender.ask(request);
+  const { elapsedMs, payloadBytes, messages, mismatches } = await sender.call(request);
   if (messages !== request.count || payloadBytes !== request.count * request.messageBytes) {
     context.invalid(`${request.via}: ${messages} messages arrived of ${request.count}`);
   }
-  if (differing > 0) context.invalid(`${request.via}: ${differing} payloads differ`);
+  if (mismatches > 0) context.invalid(`${request.via}: ${mismatches} payloads differ`);
   return payloadBytes / 1000 / elapsedMs;
 }
 
 const parity: BenchOutcome['parity'] = {
-  grpc_processes: 'one sends, one receives; a connection each for ours and the bare stream',
+  grpc_processes: 'one sender and one receiver, with one connection per contender',
   grpc_bare: 'grpc-js 1.14.7, bidirectional stream of ready buffers, all options at default',
-  grpc_ours: 'the RPC port: header and payload as two parts, 1 MiB windows, 4 MiB unsent at most',
-  grpc_checked: '16 MB a size with the CRC-32C of each payload compared, after the timed rounds',
+  grpc_ours:
+    'Highwater RPC layer: separate header and payload, 1 MiB windows, at most 4 MiB unsent',
+  grpc_checked: 'after the timed rounds, 16 MB per size is sent with CRC-32C verification',
 };

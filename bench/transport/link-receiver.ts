@@ -1,6 +1,6 @@
 /**
- * The receiving process. Over the link it takes every message as a header and a payload of its own
- * and gives the credit back; over the plain socket it only counts bytes.
+ * Receiver process. On the peer link it receives framed messages and returns flow-control credit.
+ * On the plain socket it only counts bytes.
  */
 import net from 'node:net';
 import { frameHeadBytes } from '../../proto/link/frame.ts';
@@ -8,26 +8,25 @@ import { nodeId } from '../../proto/model/ids.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { LinkStream, LinkStreamKind } from '../../proto/runtime/link.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { createBenchEndpoint } from './link-endpoint.ts';
 import type { SenderPorts } from './link-sender.ts';
-import { encodeGo, type Go, messageHeaderBytes } from './link-wire.ts';
+import { type Burst, createBenchEndpoint, encodeBurst, messageHeaderBytes } from './link-wire.ts';
 
 export interface ReceiveRequest {
   readonly via: 'link' | 'raw' | 'link-checked';
   readonly ports: SenderPorts;
-  readonly go: Go;
+  readonly burst: Burst;
 }
 
-export interface ReceiveAnswer {
+export interface ReceiveResponse {
   readonly elapsedMs: number;
   readonly payloadBytes: number;
   /** Messages whose checksum differs from the sender's. */
-  readonly differing: number;
+  readonly mismatches: number;
 }
 
 const endpoint = createBenchEndpoint(2);
 
-serveWorker((request: ReceiveRequest): Promise<ReceiveAnswer> => {
+serveWorker((request: ReceiveRequest): Promise<ReceiveResponse> => {
   globalThis.gc?.();
   switch (request.via) {
     case 'link':
@@ -39,24 +38,24 @@ serveWorker((request: ReceiveRequest): Promise<ReceiveAnswer> => {
   }
 });
 
-function receiveLink(request: ReceiveRequest, kind: LinkStreamKind): Promise<ReceiveAnswer> {
-  const { ports, go } = request;
+function receiveLink(request: ReceiveRequest, kind: LinkStreamKind): Promise<ReceiveResponse> {
+  const { ports, burst } = request;
   const isChecked = kind === 'control';
   return new Promise((resolve, reject) => {
-    let [left, payloadBytes, differing, started] = [go.count, 0, 0, 0];
+    let [left, payloadBytes, mismatches, started] = [burst.count, 0, 0, 0];
     const to = { nodeId: nodeId(1), host: '127.0.0.1', port: ports.link };
     const stream: LinkStream = endpoint.open(to, kind, {
       onOpen: () => {
         started = performance.now();
-        stream.send(encodeGo(go));
+        stream.send(encodeBurst(burst));
       },
       onFrame: (header, payload) => {
         payloadBytes += payload.length;
-        if (isChecked && header.readUInt32BE(0) !== crc32c(payload)) differing += 1;
+        if (isChecked && header.readUInt32BE(0) !== crc32c(payload)) mismatches += 1;
         stream.consumed(payload.length);
         left -= 1;
         if (left > 0) return;
-        resolve({ elapsedMs: performance.now() - started, payloadBytes, differing });
+        resolve({ elapsedMs: performance.now() - started, payloadBytes, mismatches });
         stream.close();
       },
       onClose: (reason) => reject(new Error(`the stream was closed: ${reason}`)),
@@ -66,21 +65,21 @@ function receiveLink(request: ReceiveRequest, kind: LinkStreamKind): Promise<Rec
 
 let raw: net.Socket | undefined;
 
-async function receiveRaw({ ports, go }: ReceiveRequest): Promise<ReceiveAnswer> {
+async function receiveRaw({ ports, burst }: ReceiveRequest): Promise<ReceiveResponse> {
   raw ??= await connectRaw(ports.raw);
   const socket = raw;
   return new Promise((resolve) => {
-    let left = (frameHeadBytes + messageHeaderBytes + go.messageBytes) * go.count;
+    let left = (frameHeadBytes + messageHeaderBytes + burst.messageBytes) * burst.count;
     const started = performance.now();
     const count = (chunk: Buffer): void => {
       left -= chunk.length;
       if (left > 0) return;
       socket.off('data', count);
-      const payloadBytes = go.messageBytes * go.count + left;
-      resolve({ elapsedMs: performance.now() - started, payloadBytes, differing: 0 });
+      const payloadBytes = burst.messageBytes * burst.count + left;
+      resolve({ elapsedMs: performance.now() - started, payloadBytes, mismatches: 0 });
     };
     socket.on('data', count);
-    socket.write(encodeGo(go));
+    socket.write(encodeBurst(burst));
   });
 }
 

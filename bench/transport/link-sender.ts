@@ -1,14 +1,19 @@
 /**
- * The sending process: serves the peer link and a plain socket, on one port each. Both send the same
- * bytes in the same writes: batches of 1 MiB, heads and payloads as pieces of one write, at most two
- * batches under way.
+ * Sender process, serving the peer link and a plain socket. Both send the same bytes in vectored
+ * writes of 1 MiB, with at most two writes in flight.
  */
 import net from 'node:net';
 import { encodeFrameHead, frameType } from '../../proto/link/frame.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { createBenchEndpoint } from './link-endpoint.ts';
-import { batchBytes, createPayloads, decodeGo, type Go, messageHeaderBytes } from './link-wire.ts';
+import {
+  type Burst,
+  batchBytes,
+  createBenchEndpoint,
+  createPayloads,
+  decodeBurst,
+  messageHeaderBytes,
+} from './link-wire.ts';
 
 export interface SenderPorts {
   readonly link: number;
@@ -21,18 +26,18 @@ const plainHeader = Buffer.alloc(messageHeaderBytes);
 async function serveLink(): Promise<number> {
   const endpoint = createBenchEndpoint(1);
   endpoint.accept('replication', (stream) => {
-    let go: Go = { messageBytes: 0, count: 0 };
+    let burst: Burst = { messageBytes: 0, count: 0 };
     let next = 0;
     const push = (): void => {
-      while (next < go.count) {
-        const payload = payloadOf(go.messageBytes, next);
+      while (next < burst.count) {
+        const payload = payloadOf(burst.messageBytes, next);
         next += 1;
         if (!stream.send(plainHeader, [payload])) return;
       }
     };
     return {
       onFrame: (header) => {
-        go = decodeGo(header);
+        burst = decodeBurst(header);
         next = 0;
         push();
       },
@@ -40,10 +45,10 @@ async function serveLink(): Promise<number> {
       onClose() {},
     };
   });
-  // The checking stream: every message carries the checksum of its payload.
+  // The verification stream: each header carries the checksum of its payload.
   endpoint.accept('control', (stream) => ({
     onFrame: (bytes) => {
-      const { messageBytes, count } = decodeGo(bytes);
+      const { messageBytes, count } = decodeBurst(bytes);
       for (let index = 0; index < count; index++) {
         const payload = payloadOf(messageBytes, index);
         const header = Buffer.alloc(messageHeaderBytes);
@@ -58,7 +63,7 @@ async function serveLink(): Promise<number> {
 
 function serveRaw(): Promise<number> {
   const server = net.createServer({ noDelay: true }, (socket) => {
-    socket.on('data', (bytes: Buffer) => sendRaw(socket, decodeGo(bytes)));
+    socket.on('data', (bytes: Buffer) => sendRaw(socket, decodeBurst(bytes)));
     socket.on('error', () => {});
   });
   return new Promise((resolve) => {
@@ -69,19 +74,19 @@ function serveRaw(): Promise<number> {
   });
 }
 
-function sendRaw(socket: net.Socket, go: Go): void {
+function sendRaw(socket: net.Socket, burst: Burst): void {
   let next = 0;
   let unsent = 0;
   const push = (): void => {
-    while (next < go.count && unsent < batchBytes) {
+    while (next < burst.count && unsent < batchBytes) {
       let bytes = 0;
       socket.cork();
-      while (next < go.count && bytes < batchBytes) {
-        const payload = payloadOf(go.messageBytes, next);
+      while (next < burst.count && bytes < batchBytes) {
+        const payload = payloadOf(burst.messageBytes, next);
         next += 1;
         const head = encodeFrameHead(frameType.data, 1, plainHeader, payload.length);
         bytes += head.length + payload.length;
-        const isLast = next === go.count || bytes >= batchBytes;
+        const isLast = next === burst.count || bytes >= batchBytes;
         socket.write(head);
         const size = bytes;
         if (isLast) socket.write(payload, () => taken(size));

@@ -1,17 +1,19 @@
-/** What the loss and the return of a node cost those who write, where it holds 10,000 replicas. */
+/** Measures send latency while a node that hosts 10,000 replicas fails and rejoins. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client, Producer, ProducerRecord } from '../../client/index.ts';
 import type { ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext } from '../harness/bench.ts';
-import { median } from '../harness/statistics.ts';
-import { LoadCluster } from '../load/load-cluster.ts';
-import { createWholeTopic } from '../load/whole-topic.ts';
-import { everyMs, ScatteredWriter } from './scattered-writer.ts';
+import { median } from '../harness/rounds.ts';
+import { createReplicatedTopic, LoadCluster } from '../load/load-cluster.ts';
+import type { LoadTopic } from '../load/requests.ts';
+import { type Tally, ValueRing } from '../load/values.ts';
 
 const partitions = 10_000;
 const valueBytes = 100;
-/** Before the fault, and with the node away: it misses a write in one partition of seven. */
-const calmMs = 8_000;
-const backWithinMs = 120_000;
+const everyMs = 5;
+/** Length of each phase. While down, the node misses a write on about one partition in seven. */
+const phaseMs = 8_000;
+const rejoinTimeoutMs = 120_000;
 
 interface Fault {
   begin(node: ProcessNode): unknown;
@@ -26,13 +28,14 @@ const faults: Readonly<Record<string, Fault>> = {
 
 export const wideFailoverBench: Bench = {
   name: 'wide-failover',
-  purpose: 'The slowest send when a node with 10,000 replicas dies, hangs, stops and comes back.',
+  purpose:
+    'Slowest send while a node with 10,000 replicas is killed, paused or stopped, and then rejoins.',
   goals: [
-    { key: 'failed_sends', goal: { atMost: 0 }, meaning: 'in all trials' },
+    { key: 'failed_sends', goal: { atMost: 0 }, meaning: 'total over all trials' },
     {
       key: 'controller_elections',
       goal: { atMost: 0 },
-      meaning: 'the active controller is never the node that goes, and so has to stay',
+      meaning: 'the failed node is never the active controller, so no election should occur',
     },
   ],
   async run(context) {
@@ -59,29 +62,29 @@ async function trial(context: BenchContext, name: string, fault: Fault) {
   await using ours = await LoadCluster.start(await context.freshDirectory(name), context.invalid);
   const { cluster, client } = ours;
   const topic = { brokers: cluster.brokers, topic: 'wide', valueBytes };
-  await createWholeTopic(client, { name: topic.topic, partitions });
+  await createReplicatedTopic(client, { name: topic.topic, partitions });
   const writer = new ScatteredWriter(client, topic, partitions);
   await writer.start();
-  await sleep(calmMs);
+  await sleep(phaseMs);
   const before = await client.admin.describeCluster();
   const node = cluster.node(((before.controller ?? 0) % cluster.nodes.length) + 1);
   await writer.takeSlowestMs();
 
   await fault.begin(node);
-  await sleep(calmMs);
+  await sleep(phaseMs);
   const slowest = await writer.takeSlowestMs();
 
   const backMs = performance.now();
   fault.end(node);
-  await node.ready(backWithinMs);
+  await node.ready(rejoinTimeoutMs);
   const seconds = (performance.now() - backMs) / 1000;
-  // A node that only stood still is ready at once, and joins the in-sync sets behind that.
-  await sleep(calmMs);
+  // A paused node is ready immediately, but needs time to rejoin the ISRs.
+  await sleep(phaseMs);
   const backSlowest = await writer.takeSlowestMs();
 
   const after = await client.admin.describeCluster();
   await ours.verify(topic, await writer.stop());
-  for (const one of cluster.nodes) await one.kill('SIGKILL'); // An orderly stop would flush every log.
+  for (const member of cluster.nodes) await member.kill('SIGKILL'); // A clean shutdown would flush every log.
   return {
     failed: writer.failed,
     elections: after.term - before.term,
@@ -95,8 +98,58 @@ const parity = {
   nodes:
     '3 processes, each broker and controller, settings at their defaults; fresh for each trial',
   topic: `${partitions} partitions, 3 replicas, flush=ack, each written just before`,
-  producer: `one, in the process of the bench: ${valueBytes} B every ${everyMs} ms to any partition, acks all`,
+  producer: `one, in the benchmark process: ${valueBytes} B every ${everyMs} ms to a random partition, acks=all`,
   figures:
-    'medians of the trials: the slowest send while the node goes and while it comes back, and until /readyz',
-  checked: 'every record of every replica read again, counted, its checksum summed',
+    'medians over trials: slowest send during the outage, slowest send during the rejoin, and time until /readyz',
+  checked: 'every replica is read back and its record count and checksum are verified',
 };
+
+/** Writes once to every partition, then to a random partition at a fixed interval. */
+class ScatteredWriter {
+  failed = 0;
+  readonly #topic: string;
+  readonly #partitions: number;
+  readonly #ring: ValueRing;
+  readonly #producer: Producer;
+  #timer: NodeJS.Timeout | undefined;
+  #sent = 0;
+  /** Latencies of the sends since the last `takeSlowestMs` call. */
+  readonly #times: Promise<number>[] = [];
+
+  constructor(client: Client, { topic, valueBytes }: LoadTopic, partitions: number) {
+    this.#topic = topic;
+    this.#partitions = partitions;
+    this.#ring = new ValueRing(valueBytes);
+    this.#producer = client.producer();
+  }
+
+  async start(): Promise<void> {
+    const all = Array.from({ length: this.#partitions }, (_, partition) => this.#next(partition));
+    await this.#producer.sendBatch(all);
+    // Unreferenced so that the process can exit if a trial throws before `stop`.
+    this.#timer = setInterval(() => this.#times.push(this.#timeOfSend()), everyMs).unref();
+  }
+
+  /** Waits for the sends made since the last call and returns the highest latency. */
+  async takeSlowestMs(): Promise<number> {
+    return Math.max(0, ...(await Promise.all(this.#times.splice(0))));
+  }
+
+  /** Stops writing and returns the tally of all records sent. */
+  async stop(): Promise<Tally> {
+    clearInterval(this.#timer);
+    await this.#producer.close();
+    return this.#ring.tally(this.#sent);
+  }
+
+  async #timeOfSend(): Promise<number> {
+    const record = this.#next(Math.floor(Math.random() * this.#partitions));
+    const sentMs = performance.now();
+    await this.#producer.send(record).catch(() => this.failed++);
+    return performance.now() - sentMs;
+  }
+
+  #next(partition: number): ProducerRecord {
+    return { topic: this.#topic, partition, value: this.#ring.at(this.#sent++) };
+  }
+}

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { reasonOf } from '../../../bench/compare/reasons.ts';
+import { describe, expect, test } from 'vitest';
+import { explainMiss } from '../../../bench/compare/goals.ts';
 import { renderPage } from '../../../bench/compare/report.ts';
 
 const outcome = {
@@ -18,27 +18,33 @@ const outcome = {
   skipped: { single_1KB_vs_nats: 'nats-server is not there' },
 };
 
-test('a row that is lost stays, with its reason', () => {
-  const page = renderPage(outcome);
-  expect(page).toContain(
-    '<td>os_1KB_vs_kafka_best</td><td>0.90</td><td>≥ 1.8</td><td>not reached</td>',
-  );
-  expect(page).toContain(reasonOf('os_1KB_vs_kafka_best').slice(0, 20));
-  expect(page).toContain('<td>reached</td>');
-});
+describe('comparison HTML report', () => {
+  test('shows a missed goal with its likely cause', () => {
+    const page = renderPage(outcome);
+    expect(page).toContain(
+      '<td>os_1KB_vs_kafka_best</td><td>0.90</td><td>≥ 1.8</td><td>not reached</td>',
+    );
+    expect(page).toContain(explainMiss('os_1KB_vs_kafka_best').slice(0, 20));
+    expect(page).toContain('<td>reached</td>');
+  });
 
-test('what could not be measured says why', () => {
-  expect(renderPage(outcome)).toContain('nats-server is not there');
-});
+  test('shows why a goal was skipped', () => {
+    expect(renderPage(outcome)).toContain('nats-server is not there');
+  });
 
-test('the raw samples and histograms are read back from the page', () => {
-  const page = renderPage(outcome);
-  const text = /<script type="application\/json" id="raw">(.*)<\/script>/.exec(page)?.[1] ?? '';
-  const { figures, samples, histograms, parity } = outcome;
-  expect(JSON.parse(text)).toEqual({ figures, samples, histograms, parity });
-  expect(page).toContain('<polyline');
-});
+  test('embeds the raw samples and histograms as parseable JSON', () => {
+    const page = renderPage(outcome);
+    const text = /<script type="application\/json" id="raw">(.*)<\/script>/.exec(page)?.[1] ?? '';
+    const { figures, samples, histograms, parity } = outcome;
+    expect(JSON.parse(text)).toEqual({ figures, samples, histograms, parity });
+    expect(page).toContain('<polyline');
+  });
 
-test('the page asks no other host', () => {
-  expect(renderPage(outcome)).not.toMatch(/(src|href)=|url\(|@import/);
+  test('references no external resources', () => {
+    expect(renderPage(outcome)).not.toMatch(/(src|href)=|url\(|@import/);
+  });
+
+  test('warns that the ratios overstate Highwater', () => {
+    expect(renderPage(outcome)).toContain('the ratios overstate Highwater');
+  });
 });

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { makeReport, renderReport } from '../../../bench/harness/report.ts';
 
 const bench = {
@@ -28,26 +28,28 @@ const outcome = {
   parity: { limits: ['one machine', 'one disk'] },
 };
 
-test('a peer that is missing is named, and the run counts without it', () => {
-  const skipped = { other: 'the peer is not there: npm run peers brings it' };
-  const report = makeReport(bench, { ...outcome, skipped }, { machine, invalid: [] });
-  expect(report.valid).toBe(true);
-  const table = renderReport(bench, report);
-  expect(table).toMatch(/^other +– +<= 1 +skipped/m);
-  expect(table).toContain('other: the peer is not there: npm run peers brings it');
-  expect(table).toMatch(/^ratio +1.5 +>= 2 +NO/m);
-  expect(table).toMatch(/^ +one disk$/m);
-  expect(table).toContain('--heap-growing-percent=1000');
-});
+describe('benchmark report', () => {
+  test('stays valid and shows the reason when a goal is skipped for a missing peer', () => {
+    const skipped = { other: 'peer is not installed' };
+    const report = makeReport(bench, { ...outcome, skipped }, { machine, invalid: [] });
+    expect(report.valid).toBe(true);
+    const table = renderReport(bench, report);
+    expect(table).toMatch(/^other +– +<= 1 +skipped/m);
+    expect(table).toContain('other: peer is not installed');
+    expect(table).toMatch(/^ratio +1.5 +>= 2 +NO/m);
+    expect(table).toMatch(/^ +one disk$/m);
+    expect(table).toContain('--heap-growing-percent=1000');
+  });
 
-test('a key without a figure and without a reason makes the run invalid', () => {
-  const report = makeReport(bench, outcome, { machine, invalid: [] });
-  expect(report).toMatchObject({ valid: false, invalid: ['no figure for other'] });
-});
+  test('is invalid when a goal is neither measured nor skipped', () => {
+    const report = makeReport(bench, outcome, { machine, invalid: [] });
+    expect(report).toMatchObject({ valid: false, invalid: ['no figure for other'] });
+  });
 
-test('the object for programs holds the raw histograms', () => {
-  const report = makeReport(bench, outcome, { machine, invalid: [] });
-  expect(JSON.parse(JSON.stringify(report))).toMatchObject({
-    histograms: { 'load: ours': [[160, 3]] },
+  test('includes the raw histograms in its JSON form', () => {
+    const report = makeReport(bench, outcome, { machine, invalid: [] });
+    expect(JSON.parse(JSON.stringify(report))).toMatchObject({
+      histograms: { 'load: ours': [[160, 3]] },
+    });
   });
 });

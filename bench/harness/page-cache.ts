@@ -1,0 +1,148 @@
+/**
+ * Keeps a virtual machine's memory reclaim out of the measurements.
+ *
+ * A VM returns free pages to its host, and faulting them back in made writes up to 15 times slower.
+ * Before each round, scratch files of the round's size are therefore written and freed, so that the
+ * contender gets recently used ("warm") pages.
+ *
+ * Linux returns all free pages two seconds after a large release, even those freed a moment ago.
+ * The scratch files are held until any reclaim triggered by earlier deletions has passed.
+ */
+import { readFileSync } from 'node:fs';
+import { type FileHandle, open, readdir, unlink } from 'node:fs/promises';
+import { freemem } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../broker/testing/cluster-view.ts';
+
+const piece = Buffer.alloc(4 * 1024 * 1024, 1);
+/** Allowance for socket buffers and heap growth, on top of a round's files. */
+const spareBytes = 64e6;
+const reclaimDelayMs = 2_300;
+const portionBytes = 8 * piece.length;
+/** More than three replicas can write in one poll interval. */
+const aheadBytes = 4 * portionBytes;
+const pollIntervalMs = 50;
+
+/** A round of this size finishes before the warmed pages are reclaimed. */
+export const maxRoundBytes = 300e6;
+
+export const pageCacheNote =
+  'before every round, scratch files of the round’s size are written and deleted to warm the page cache';
+
+/** Leaves about `bytes` of warm pages free for the page cache. */
+export async function warmMemory(directory: string, bytes: number): Promise<void> {
+  await using held = await HeldMemory.take(directory, bytes);
+  await held.release();
+}
+
+/**
+ * Like `warmMemory`, but without waiting for earlier reclaim. Meant for rounds of about 100 ms: few
+ * of them coincide with a reclaim, and the median discards those.
+ */
+export async function warmMemoryNow(directory: string, bytes: number): Promise<void> {
+  const held = await HeldMemory.take(directory, bytes);
+  await held[Symbol.asyncDispose]();
+}
+
+/** Holds warm pages while a round is being set up, to be released when it starts. */
+export class HeldMemory implements AsyncDisposable {
+  readonly #beganMs = performance.now();
+  /** Unlinked files, whose pages are freed when they are closed or the process exits. */
+  readonly #portions: FileHandle[] = [];
+  #releasing: Promise<void> | undefined;
+
+  static async take(directory: string, bytes: number): Promise<HeldMemory> {
+    const held = new HeldMemory();
+    const path = join(directory, 'warm-memory');
+    const wanted = Math.min(bytes + spareBytes, freemem() / 2);
+    while (held.#portions.length * portionBytes < wanted) {
+      const file = await open(path, 'w');
+      held.#portions.push(file);
+      await unlink(path);
+      for (let at = 0; at < portionBytes; at += piece.length) await file.write(piece);
+    }
+    return held;
+  }
+
+  /** Frees `bytes`, or everything by default, once earlier reclaim has passed. */
+  async release(bytes = Number.POSITIVE_INFINITY): Promise<void> {
+    await sleep(Math.max(0, this.#beganMs + reclaimDelayMs - performance.now()));
+    for (const file of this.#portions.splice(0, Math.ceil(bytes / portionBytes)))
+      await file.close();
+  }
+
+  /** Frees pages just ahead of their use, for rounds that may last more than two seconds. */
+  async releaseGradually(): Promise<void> {
+    await this.release(aheadBytes);
+    this.#releasing = this.#keepUnused(unusedBytes());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const file of this.#portions.splice(0)) await file.close();
+    await this.#releasing;
+  }
+
+  async #keepUnused(bytes: number): Promise<void> {
+    while (this.#portions.length > 0) {
+      await sleep(pollIntervalMs);
+      await this.release(Math.max(0, bytes - unusedBytes()));
+    }
+  }
+}
+
+/** Returns MemFree. Unlike `freemem()`, it does not count the page cache as free. */
+function unusedBytes(): number {
+  return Number(/^MemFree:\s+(\d+) kB$/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) * 1024;
+}
+
+export const quietMachineNote =
+  'each run first waits for the stalls caused by freeing the previous run’s memory and files to end';
+
+const stallMs = 10;
+/** Longer than the interval between two reclaim stalls. */
+const quietMs = 2_500;
+const quietTimeoutMs = 15_000;
+const flushEveryMs = 5;
+
+/**
+ * Waits until flushes in `directory` stop stalling, or until a timeout. A VM returns freed memory
+ * to its host in chunks over several seconds, and each chunk stalls the CPUs and the disk for 30 ms
+ * or more. A latency run that did not wait would measure those stalls.
+ */
+export async function waitForQuietMachine(directory: string): Promise<void> {
+  const path = join(directory, 'until-calm');
+  const file = await open(path, 'w');
+  const deadline = performance.now() + quietTimeoutMs;
+  try {
+    let quietSince = performance.now();
+    while (performance.now() - quietSince < quietMs && performance.now() < deadline) {
+      await file.write('.');
+      const startedAt = performance.now();
+      await file.datasync();
+      if (performance.now() - startedAt > stallMs) quietSince = performance.now();
+      await sleep(flushEveryMs);
+    }
+  } finally {
+    await file.close();
+    await unlink(path);
+  }
+}
+
+const deletionTimeoutMs = 120_000;
+
+/**
+ * Waits until no entry in `folders` starts with `prefix`. A contender that still held its last
+ * round's files would write the next round to cold pages, and be at a disadvantage.
+ */
+export async function waitForDeletion(folders: readonly string[], prefix: string): Promise<void> {
+  await until(
+    async () => {
+      const names = await Promise.all(folders.map((folder) => readdir(folder)));
+      return names.flat().filter((name) => name.startsWith(prefix));
+    },
+    (left) => left.length === 0,
+    `the files of ${prefix} are deleted`,
+    deletionTimeoutMs,
+  );
+}

@@ -1,0 +1,322 @@
+/** The workloads of a load worker: closed-loop produce, fixed-rate produce, consume and verify. */
+
+import { LatencyHistogram, sharedNow } from '../../client/cli/load/latency-histogram.ts';
+import { runOpenLoop } from '../../client/cli/load/open-loop.ts';
+import type { Client, Producer, ProducerRecord, ReadBatch, SentBatch } from '../../client/index.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { LatencyBuckets } from '../harness/latency-buckets.ts';
+import type {
+  ConsumeRequest,
+  LoadOutcome,
+  PacedRequest,
+  ProduceRequest,
+  VerifyRequest,
+} from './requests.ts';
+import { checksumOf, type ValueRing } from './values.ts';
+
+const groupBytes = 1024 * 1024;
+/** A writer samples latency by sending one in this many records through `send`. */
+const timedEvery = 251;
+
+/** Produces as fast as the cluster acknowledges. */
+export async function produceLoad(
+  producer: Producer,
+  request: ProduceRequest,
+  ring: ValueRing,
+): Promise<LoadOutcome> {
+  await producer.send({ topic: request.topic, partition: 0, value: ring.at(0) });
+  const errors: string[] = [];
+  const cpuBefore = process.cpuUsage();
+  const startedAt = performance.now();
+  const send = { batch: sendBatches, writer: writeAll, send: sendEach }[request.form];
+  const rest = { ...request, count: request.count - 1 };
+  const steady = new SteadyStateMeter();
+  const acknowledged = await send(producer, rest, { ring, errors, steady });
+  const seconds = (performance.now() - startedAt) / 1000;
+  const cpu = process.cpuUsage(cpuBefore);
+  const outcome = { cpu, tally: ring.tally(acknowledged + 1), latency: undefined, errors };
+  return { ...outcome, seconds, ...(request.isSaturated === true ? steady.measured() : {}) };
+}
+
+interface Source {
+  readonly ring: ValueRing;
+  readonly errors: string[];
+  readonly steady: SteadyStateMeter;
+}
+
+function recordAt(request: ProduceRequest, ring: ValueRing, index: number): ProducerRecord {
+  const value = ring.at(index);
+  const { topic } = request;
+  return request.isKeyed ? { topic, key: String(index), value } : { topic, value };
+}
+
+async function sendBatches(
+  producer: Producer,
+  request: ProduceRequest,
+  { ring, errors }: Source,
+): Promise<number> {
+  const { count, valueBytes, inFlight } = request;
+  const groupRecords = Math.ceil(groupBytes / valueBytes);
+  const maxPending = Math.max(1, Math.floor(inFlight / (groupRecords * valueBytes)));
+  const pending: Promise<SentBatch>[] = [];
+  let acknowledged = 0;
+  const oldest = async (): Promise<void> => {
+    try {
+      acknowledged += (await pending.shift())?.count ?? 0;
+    } catch (caught) {
+      recordError(errors, caught);
+    }
+  };
+  for (let sent = 0; sent < count; ) {
+    const records: ProducerRecord[] = [];
+    for (const end = Math.min(count, sent + groupRecords); sent < end; sent++)
+      records.push(recordAt(request, ring, sent + 1));
+    pending.push(producer.sendBatch(records));
+    if (pending.length >= maxPending) await oldest();
+  }
+  while (pending.length > 0) await oldest();
+  return acknowledged;
+}
+
+/**
+ * Sends through a writer, which keeps the window full over many partitions. A `sendBatch` call
+ * would count as in flight until its slowest partition responds.
+ */
+async function writeAll(
+  producer: Producer,
+  request: ProduceRequest,
+  { ring, errors, steady }: Source,
+): Promise<number> {
+  const { count, valueBytes, inFlight } = request;
+  const maxPending = inFlight / valueBytes;
+  const writer = producer.writer();
+  const timings: Promise<unknown>[] = [];
+  let timed = 0;
+  const sendTimed = (record: ProducerRecord): undefined => {
+    const timing = steady.time(producer.send(record)).then(() => timed++);
+    timings.push(timing.catch((caught: unknown) => recordError(errors, caught)));
+  };
+  try {
+    for (let sent = 0; sent < count; ) {
+      const record = recordAt(request, ring, ++sent);
+      const capacity = sent % timedEvery === 0 ? sendTimed(record) : writer.write(record);
+      if (capacity !== undefined) await capacity;
+      if (sent === 2 * maxPending) steady.start(writer.writtenCount + timed);
+      while (sent - writer.writtenCount - timed >= maxPending)
+        await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+    steady.stop(writer.writtenCount + timed);
+    await Promise.all([writer.flush(), ...timings]);
+  } catch (caught) {
+    recordError(errors, caught);
+  }
+  return writer.writtenCount + timed;
+}
+
+function sendEach(
+  producer: Producer,
+  request: ProduceRequest,
+  { ring, errors }: Source,
+): Promise<number> {
+  const { count, inFlight } = request;
+  return new Promise((resolve) => {
+    let sent = 0;
+    let decided = 0;
+    let acknowledged = 0;
+    let isFilling = false;
+    const fill = (): void => {
+      isFilling = false;
+      while (sent < count && sent - decided < inFlight)
+        producer.send(recordAt(request, ring, ++sent)).then(onReceipt, onFailure);
+      if (decided === count) resolve(acknowledged);
+    };
+    const onDecided = (): void => {
+      decided++;
+      if (isFilling) return;
+      isFilling = true;
+      queueMicrotask(fill);
+    };
+    const onReceipt = (): void => {
+      acknowledged++;
+      onDecided();
+    };
+    const onFailure = (caught: unknown): void => {
+      recordError(errors, caught);
+      onDecided();
+    };
+    fill();
+  });
+}
+
+const maxErrors = 5;
+
+/** Appends the error's message, keeping only the first few. */
+function recordError(errors: string[], caught: unknown): void {
+  if (errors.length < maxErrors) errors.push(String(HighwaterError.from(caught)));
+}
+
+interface Moment {
+  readonly atMs: number;
+  readonly acknowledged: number;
+}
+
+/**
+ * Measures the part of a run in which the in-flight window is full. The first window is excluded,
+ * because the producer is still allocating buffers and growing its batches.
+ */
+class SteadyStateMeter {
+  readonly #latency = new LatencyHistogram();
+  #began: Moment | undefined;
+  #ended: Moment | undefined;
+
+  /** Starts measuring. Called once two windows of records have been written. */
+  start(acknowledged: number): void {
+    this.#began = { atMs: performance.now(), acknowledged };
+  }
+
+  /** Stops measuring. Called after the last write, when the window starts to drain. */
+  stop(acknowledged: number): void {
+    this.#ended = { atMs: performance.now(), acknowledged };
+  }
+
+  /** Records the latency of a send that has just started, if it completes in the steady state. */
+  async time(sent: Promise<unknown>): Promise<void> {
+    const sentMs = performance.now();
+    await sent;
+    if (this.#began !== undefined && this.#ended === undefined)
+      this.#latency.record(performance.now() - sentMs);
+  }
+
+  measured(): Pick<LoadOutcome, 'seconds' | 'measured' | 'latency'> {
+    const [startedAt, ended] = [this.#began, this.#ended];
+    if (startedAt === undefined || ended === undefined)
+      throw new Error(
+        'the run ended before reaching steady state; send at least twice the in-flight limit',
+      );
+    return {
+      seconds: (ended.atMs - startedAt.atMs) / 1000,
+      measured: ended.acknowledged - startedAt.acknowledged,
+      latency: this.#latency.summary(),
+    };
+  }
+}
+
+/** Large enough for the open loop to keep sending through a stall, which then shows as latency. */
+const bufferBytesMax = 512 * 1024 * 1024;
+
+/** Produces at a fixed rate and records how late each record is sent and acknowledged. */
+export async function pacedLoad(
+  client: Client,
+  request: PacedRequest,
+  ring: ValueRing,
+): Promise<LoadOutcome> {
+  const { topic, acks, count, warmUp, recordsPerSecond } = request;
+  const producer = client.producer({ acks, bufferBytesMax });
+  const latency = new LatencyHistogram();
+  const lateness = new LatencyHistogram();
+  const buckets = new LatencyBuckets();
+  const errors: string[] = [];
+  const cpuBefore = process.cpuUsage();
+  const startedAt = performance.now();
+  let acknowledged = 0;
+  await runOpenLoop({
+    count,
+    recordsPerSecond,
+    send(index, dueMs, decided) {
+      if (index >= warmUp) lateness.record(sharedNow() - dueMs);
+      producer.send({ topic, value: ring.timed(index, dueMs) }).then(
+        () => {
+          acknowledged++;
+          if (index >= warmUp) {
+            const tookMs = sharedNow() - dueMs;
+            latency.record(tookMs);
+            buckets.record(tookMs);
+          }
+          decided();
+        },
+        (caught: unknown) => {
+          recordError(errors, caught);
+          decided();
+        },
+      );
+    },
+  });
+  const seconds = (performance.now() - startedAt) / 1000;
+  const cpu = process.cpuUsage(cpuBefore);
+  await producer.close();
+  return {
+    seconds,
+    cpu,
+    tally: ring.tally(acknowledged),
+    latency: latency.summary(),
+    lateness: lateness.summary(),
+    buckets: buckets.all,
+    errors,
+  };
+}
+
+/**
+ * Consumes from the earliest offset, touching the first and last byte of each value. Timed from the
+ * first record to the last.
+ */
+export async function consumeLoad(client: Client, request: ConsumeRequest): Promise<LoadOutcome> {
+  const { group, topic, count, isTimed, warmUp } = request;
+  const consumer = client.consumer({ group, topics: [topic], from: 'earliest' });
+  const histogram = isTimed ? new LatencyHistogram() : undefined;
+  let records = 0;
+  let sum = 0;
+  let cpuBefore = process.cpuUsage();
+  let startedAt = performance.now();
+  for await (const { value } of consumer) {
+    if (value === null) break;
+    if (records === 0) {
+      startedAt = performance.now();
+      cpuBefore = process.cpuUsage();
+    }
+    sum += (value[0] ?? 0) + (value[value.length - 1] ?? 0);
+    if (records >= warmUp) histogram?.record(sharedNow() - value.readDoubleLE(0));
+    if (++records === count) break;
+  }
+  const seconds = (performance.now() - startedAt) / 1000;
+  const cpu = process.cpuUsage(cpuBefore);
+  await consumer.close();
+  return { seconds, cpu, tally: { records, sum }, latency: histogram?.summary(), errors: [] };
+}
+
+const verifyTimeoutMs = 60_000;
+
+/** Reads one node's replica of every partition and tallies the records. */
+export async function verifyReplica(client: Client, request: VerifyRequest): Promise<LoadOutcome> {
+  const cpuBefore = process.cpuUsage();
+  const startedAt = performance.now();
+  const reader = client.reader({
+    topic: request.topic,
+    from: 'earliest',
+    to: 'latest',
+    level: 'any',
+    readFrom: request.node,
+    signal: AbortSignal.timeout(verifyTimeoutMs),
+  });
+  let records = 0;
+  let sum = 0;
+  const errors: string[] = [];
+  const count = (batch: ReadBatch): void => {
+    const cursor = batch.cursor();
+    while (cursor.next()) {
+      records++;
+      sum += checksumOf(cursor.value() ?? Buffer.alloc(0));
+    }
+  };
+  try {
+    for await (const batch of reader.batches()) count(batch);
+  } catch (caught) {
+    recordError(errors, caught);
+  }
+  return {
+    seconds: (performance.now() - startedAt) / 1000,
+    cpu: process.cpuUsage(cpuBefore),
+    tally: { records, sum },
+    latency: undefined,
+    errors,
+  };
+}
