@@ -1,6 +1,8 @@
 import { defineConfig } from 'vitest/config';
 
-/** `npm run test:browser`: what a person sees in a real Chromium. One file at a time: each owns the machine. */
+/**
+ * `npm run test:browser`: tests in Chromium. Files run serially, as each needs the whole machine.
+ */
 export default defineConfig({
   test: {
     include: ['test/browser/**/*.test.ts'],

@@ -1,13 +1,13 @@
 import { defineConfig } from 'vitest/config';
 
-/** Tests that need their modules fresh, since they replace a package. */
+/** Tests that mock a package, and so need module isolation. */
 const alone = [
   'test/broker/storage/cleaner/missing-codec.test.ts',
   'test/client/consumer/unreadable-batch.test.ts',
   'test/proto/rpc/grpc/connector-dns.test.ts',
 ];
 
-/** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
+/** `npm run test:searches`: the longest CPU-bound tests, which `npm test` excludes. */
 const searches = [
   'test/broker/coordinator/group/group-shard.test.ts',
   'test/broker/storage/segment/segment-swap-crashes.test.ts',
@@ -35,11 +35,11 @@ const searches = [
   'test/sim/scenarios/*.test.ts',
 ];
 
-/** Everything that takes seconds. The rest is in vitest.wide.config.ts. */
+/** The fast tests. Slower ones use vitest.wide.config.ts. */
 export default defineConfig({
   test: {
     pool: 'forks',
-    // Most files wait for processes and timers as much as they compute: two at once, whatever the machine.
+    // Most files spend half their time waiting for processes and timers, so run two on any machine.
     maxWorkers: 2,
     testTimeout: 60_000,
     hookTimeout: 60_000,
@@ -52,7 +52,7 @@ export default defineConfig({
           name: 'tests',
           include: ['test/**/*.test.ts'],
           exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone, ...searches],
-          // Modules keep no state that matters here, and to load them anew for each file took half of the time.
+          // Modules hold no relevant state, and reloading them for each file doubles the run time.
           isolate: false,
         },
       },

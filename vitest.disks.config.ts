@@ -1,6 +1,9 @@
 import { defineConfig } from 'vitest/config';
 
-/** `npm run test:disks`: real processes on file systems of the kernel. One file at a time: each owns the machine. */
+/**
+ * `npm run test:disks`: real processes on real file systems. Files run serially, as each needs the
+ * whole machine.
+ */
 export default defineConfig({
   test: {
     include: ['test/disks/**/*.test.ts'],
@@ -8,7 +11,7 @@ export default defineConfig({
     fileParallelism: false,
     testTimeout: 120_000,
     hookTimeout: 60_000,
-    // This one says why a test was skipped.
+    // The verbose reporter shows why a test was skipped.
     reporters: ['verbose'],
   },
 });

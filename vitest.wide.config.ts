@@ -1,9 +1,15 @@
 import { defineConfig } from 'vitest/config';
 
-/** They compute in processes of the lowest priority, so `.ci/run` has them beside the others: there they take long. */
+/**
+ * These simulations run at the lowest priority, in parallel with other tests in `.ci/run`, so they
+ * need a long timeout.
+ */
 const seeds = ['test/wide/sim-clusters.test.ts', 'test/wide/sim-seeds.test.ts'];
 
-/** Tests with real processes and many rounds: minutes, not seconds. One file at a time: a cluster keeps two cores busy. */
+/**
+ * Slow tests with real processes or many iterations. Files run serially, because one cluster keeps
+ * two cores busy.
+ */
 export default defineConfig({
   test: {
     pool: 'forks',

@@ -58,7 +58,7 @@ export class ClusterIdCheck {
    * between dials. An unformatted peer closes the link once it has a cluster, and is probed again.
    */
   #probe(to: PeerAddress): void {
-    // Without this, a voter that was removed for good would be dialled and warned about forever.
+    // Without this, a permanently removed voter would be dialled and warned about forever.
     if (!this.#isMajority(this.#unconfirmed.size)) return;
     const stream = this.#options.endpoint.open(to, 'control', {
       onOpen: ({ clusterId }) => {

@@ -30,7 +30,7 @@ export interface LogMetadata {
   readonly logStartOffset: Offset;
   /** A lower bound, since not every advance is saved. */
   readonly highWatermark: Offset;
-  /** Everything below is flushed. Without the active flag, this is also the end of the log. */
+  /** Everything below is flushed. Also the log end, unless `LogStore` marks the log as active. */
   readonly recoveryPoint: LogPosition;
   /** A truncation to the recovery point is committed, but the files may not reflect it yet. */
   readonly isTruncating: boolean;
@@ -39,7 +39,10 @@ export interface LogMetadata {
   readonly oldestTimestamp: number;
   /** Journal blocks below this sequence predate the log's creation or last truncation. */
   readonly journalFence: number;
-  /** -1 if no epoch has been verified. */
+  /**
+   * The highest leader epoch whose start offset the stored log has reached, or -1 if none.
+   * Elections compare it first, like the last log term in Raft.
+   */
   readonly verifiedEpoch: number;
   /**
    * The stored end when the epoch was verified, if that is above the recovery point. A log that

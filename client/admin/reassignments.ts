@@ -1,5 +1,6 @@
 /**
- * Derives reassignment plans and the progress of reassignments, drains and removals from up-to-date
+ * Plans reassignments, and reports the progress of reassignments, drains (moving leadership off a
+ * broker) and removals (moving its replicas too). Everything is derived from up-to-date
  * metadata.
  */
 
@@ -106,6 +107,10 @@ export function isBlocked(reassignment: ReassignmentInfo): boolean {
   return reassignment.waitsFor.length > 0 || reassignment.hindrance !== undefined;
 }
 
+/**
+ * Plans reassignments that balance replicas across brokers. If none is possible now, `leaderless`
+ * lists those that would be planned if their partitions had a leader to copy from.
+ */
 export async function fetchSpreadPlan(
   context: AdminContext,
   limits?: CallLimits,
@@ -188,6 +193,7 @@ function sortedTopics({ topicsById }: ClusterView): TopicView[] {
   return [...topicsById.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+/** Reports the leaderships and replicas left on a broker that is being drained or removed. */
 export async function getLeavingProgress(
   context: Pick<ClientContext, 'calls' | 'metadata'>,
   node: number,
@@ -209,7 +215,7 @@ export async function getLeavingProgress(
 }
 
 /**
- * Returns the awaited replicas whose disk is full. This is not in the metadata, so each broker is
+ * Finds brokers whose full disk blocks a reassignment. The metadata lacks this, so each broker is
  * queried. The result is only diagnostic, so a broker that responds slowly counts as not full.
  */
 export async function findFullDisks(

@@ -36,7 +36,7 @@ interface MembershipListener {
   onDisconnected(error: HighwaterError | undefined): void;
   /** The member has rejoined. */
   onReconnected(): void;
-  /** The coordinator rejected the member for good, which ends the consumer. */
+  /** The coordinator rejected the member permanently, which ends the consumer. */
   onFatalError(error: HighwaterError): void;
   /** The partitions to report to the coordinator as owned. */
   ownedPartitions(): readonly TopicPartitions[];

@@ -87,7 +87,7 @@ export class RecordSource {
     this.#isInterrupted = false;
   }
 
-  /** Ends delivery for good. */
+  /** Ends delivery permanently. */
   finish(error?: HighwaterError): void {
     this.#end ??= { error };
     this.#wake?.();

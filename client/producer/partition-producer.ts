@@ -37,7 +37,7 @@ export interface PartitionHost {
   onBatchSent(partition: PartitionProducer): void;
   /** How many batches the producer has started since this one. */
   batchesStartedSince(batch: PendingBatch): number;
-  /** A batch was acknowledged or has failed for good. */
+  /** A batch was acknowledged or has failed permanently. */
   onBatchComplete(batch: PendingBatch): void;
   /** Records are being retried, or are blocked, because of `error`. */
   onRetry(partition: PartitionProducer, error: HighwaterError): void;

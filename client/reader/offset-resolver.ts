@@ -150,7 +150,7 @@ async function findOffset(
   return position === undefined ? undefined : toReadPosition(position);
 }
 
-/** Runs `attempt` against the current leader until it succeeds, fails for good or times out. */
+/** Runs `attempt` against the current leader until it succeeds, fails permanently or times out. */
 async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<LeaderResult> {
   const { context, topic, partition, signal } = target;
   const { clock } = context.runtime;

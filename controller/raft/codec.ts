@@ -34,7 +34,8 @@ export function encodeMessage({ from, to, term, body }: Envelope): RaftFrame {
     term,
     body: messageBodyToWire(body),
   });
-  if (header === undefined) throw malformedError('the encoder produced no header');
+  if (header === undefined)
+    throw malformedError('encoding the Raft envelope produced no bytes; this is a bug');
   return { header, payload: payloadOf(body) };
 }
 

@@ -5,7 +5,7 @@
  * Invariants:
  * 1. A message that vouches for the local disk is sent only after the flush (rule B4.3).
  * 2. The state machine sees only committed entries, in order and exactly once (rule B4.18).
- * 3. A failed effect stops the driver for good. A flush is never retried (rule B5.2).
+ * 3. A failed effect stops the driver permanently. A flush is never retried (rule B5.2).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';

@@ -1,9 +1,9 @@
 /**
- * A consumer group whose members share six partitions. One member is a process of its own and is killed
- * without a word: the others take over its partitions, and every record is handled at least once.
+ * A consumer group shares six partitions. One member runs in a child process and is killed. The
+ * others take over its partitions, and every record is handled at least once.
  *
- * A record may be handled twice: its first handler died before it had committed. Handlers that must not
- * do their work twice keep (topic, partition, offset) with their result.
+ * A record is redelivered if its handler dies before the commit. To detect duplicates, store the
+ * topic, partition and offset with the result.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -53,7 +53,7 @@ async function main(): Promise<void> {
   await handling;
 }
 
-/** The other member, in a process of its own. It tells what it has handled. */
+/** Starts a member in a child process, which reports each record that it handles. */
 async function member(addresses: string[]): Promise<void> {
   await using hw = await connect({ brokers: addresses });
   const consumer = hw.consumer({ group, topics: [topic], from: 'earliest' });
@@ -71,7 +71,7 @@ function spawnMember(addresses: readonly string[], onHandled: (id: string) => vo
   return child;
 }
 
-/** Resolves once so many members hold all partitions between them. */
+/** Resolves once all partitions are assigned across the given number of members. */
 async function held(hw: Client, members: number): Promise<void> {
   for (;;) {
     const state = await hw.groups.describe(group).catch(() => undefined);

@@ -1,15 +1,15 @@
 /**
- * Once in a database, though a group hands a record out again whose handler died before the commit: the position of
- * each partition is kept by the transaction that writes the result. Here every instance of the service dies right
- * behind a transaction, and the next one takes over.
+ * Writes each record to a database exactly once, despite redelivery, by saving the partition's
+ * offset in the same transaction as the result. Here, service instances crash right after a
+ * transaction, and the next instance takes over.
  *
- * Handlers side by side (`concurrency`) end in any order: they keep a row for each record instead of a position.
+ * With `concurrency`, handlers finish in any order, so store a row per record instead of an offset.
  */
 import { connect, type ReadRecord } from 'highwater';
 import { startCluster } from 'highwater/testing';
 
 const count = 200;
-const deadly = 60;
+const crashAfterRecords = 60;
 
 await using cluster = await startCluster({ nodes: 3 });
 await using hw = await connect({ brokers: cluster.brokers });
@@ -36,14 +36,14 @@ async function serve(): Promise<void> {
   await consumer.run((record) => {
     if (!bill(record)) again++;
     if (bills.length === count) void consumer.close();
-    else if (++handled === deadly) throw new Error('died behind its transaction');
+    else if (++handled === crashAfterRecords) throw new Error('crashed after its transaction');
   });
 }
 
 /**
- * One transaction. False if it was done before, by whomever:
+ * Simulates one transaction, and returns false if the record was already processed. In SQL:
  * `UPDATE positions SET next = $offset + 1 WHERE topic = $topic AND partition = $partition AND next <= $offset`,
- * and where that has changed a row `INSERT INTO bills …`.
+ * followed by `INSERT INTO bills …` if a row was updated.
  */
 function bill(record: ReadRecord): boolean {
   const place = `${record.topic}/${record.partition}`;

@@ -1,4 +1,4 @@
-/** The code under test in `failover.vitest.test.ts` and `failover.node.test.ts`: bills every order once it is safe. */
+/** The billing service that `failover.vitest.test.ts` and `failover.node.test.ts` test. */
 import type { Client, ReadRecord } from 'highwater';
 
 export interface BillingOptions {
@@ -7,7 +7,7 @@ export interface BillingOptions {
   readonly signal: AbortSignal;
 }
 
-/** Reads `orders` and writes a bill for each to `bills`, until it is told to stop. */
+/** Reads `orders` and writes a bill for each to `bills`, until stopped. */
 export async function billOrders(hw: Client, options: BillingOptions): Promise<void> {
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   const producer = hw.producer({ acks: 'all' });
@@ -19,7 +19,7 @@ export async function billOrders(hw: Client, options: BillingOptions): Promise<v
   await producer.close();
 }
 
-/** Everything that is in a topic, by value. */
+/** Reads all record values in a topic. */
 export async function valuesOf(hw: Client, topic: string): Promise<string[]> {
   const values: string[] = [];
   for await (const record of hw.reader({ topic, from: 'earliest', to: 'latest' }))

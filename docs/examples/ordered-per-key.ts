@@ -1,6 +1,6 @@
 /**
- * Exactly in order for each key, and many keys at once: eight handlers work side by side, a key is never
- * handled by two of them, and what is committed is never ahead of what is handled.
+ * Processes keys concurrently while preserving the order within each key. Of eight handlers, only
+ * one works on a key at a time, and the committed offset never passes an unhandled record.
  */
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';

@@ -17,7 +17,7 @@ cluster.slow(follower, 200);
 const producer = writer.producer({ acks: 'leader' });
 const receipt = await producer.send({ topic: 'profiles', key: 'ann', value: 'blue' });
 
-// The token is a text: it travels in a header or a cookie.
+// The token is a string, so it can be passed in a header or a cookie.
 const token = writer.session().token();
 console.log(`written at offset ${receipt.offset}; the token has grown: ${token !== before}`);
 

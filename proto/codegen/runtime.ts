@@ -108,7 +108,9 @@ export function checkListLimit(
 export function countValue<Value>(value: Value): Value {
   valuesRead += 1;
   if (valuesRead > limits.maxMessageValues)
-    throw new RangeError(`more than ${limits.maxMessageValues} values`);
+    throw new RangeError(
+      `the message is too large: it has more than ${limits.maxMessageValues} values`,
+    );
   return value;
 }
 

@@ -113,7 +113,8 @@ class Endpoint implements LinkEndpoint {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const session of [...this.#sessions]) session.fail('local', 'the endpoint was closed');
+    for (const session of [...this.#sessions])
+      session.fail('local', 'this node closed its peer endpoint');
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     // Streams receive `onClose` on the next tick.
     await yieldToEventLoop(this.#options.clock);
@@ -146,7 +147,7 @@ class Endpoint implements LinkEndpoint {
   #accept(wire: Wire): WireHandlers {
     const session = this.#newSession(undefined, () => {});
     session.attachInbound(wire);
-    if (this.#isClosed) session.fail('local', 'the endpoint was closed');
+    if (this.#isClosed) session.fail('local', 'this node closed its peer endpoint');
     return session;
   }
 

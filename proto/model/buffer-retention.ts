@@ -61,7 +61,7 @@ export function shrinkToFit(view: Buffer): Buffer {
  * Watches a queue in which most views pass quickly but a few linger. The remaining views are
  * checked each time half of `slackBytes` in new backing memory has arrived.
  *
- * Invariant: an owner that copies when `shouldCopy` says so retains at most twice the length of its
+ * Invariant: an owner that copies when `shouldCopy` is true retains at most twice the length of its
  * views, plus 1.5 × `slackBytes`, plus one message.
  */
 export class RetentionMonitor {

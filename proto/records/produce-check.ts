@@ -36,7 +36,10 @@ export function checkProducedBatch(
     return batchError('CORRUPT_BATCH', `incomplete batch: expected ${header.bytesNeeded} bytes`);
   }
   if (header.byteLength !== span.end - span.at) {
-    return batchError('CORRUPT_BATCH', 'unexpected bytes after the batch');
+    return batchError(
+      'CORRUPT_BATCH',
+      'unexpected bytes after the record batch; expected exactly one batch',
+    );
   }
   if (!crcMatches(bytes, header)) return batchError('CORRUPT_BATCH', 'checksum mismatch');
   return (

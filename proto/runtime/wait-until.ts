@@ -9,7 +9,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * Registers `wake` for the next change that may affect the condition, and returns a function that
-   * unregisters it. Called anew before each sleep, so one-shot listeners work.
+   * unregisters it. Called again before each sleep, so one-shot listeners work.
    */
   readonly subscribe?: (wake: () => void) => (() => void) | undefined;
   /** The longest sleep between checks, for state that changes without a notification. */

@@ -245,14 +245,14 @@ describe('an unclean election during a bounded read', () => {
 
 describe('a member that consumed an epoch unknown to the new leader', () => {
   it.each([
-    ['it', 'fewer', 1],
-    ['it', 'as many', 2],
+    ['that member', 'fewer', 1],
+    ['that member', 'as many', 2],
     ['its successor', 'fewer', 1],
     ['its successor', 'as many', 2],
     ['its successor', 'more', 4],
   ])(
     '%s resumes at the start of that epoch when the leader has %s older records there',
-    async (who, _, count) => {
+    async (resumingMember, _, count) => {
       const roles = ['controller', 'broker', 'broker', 'broker'] as const;
       const { world, cluster, client } = await startCluster(roles, 2_000);
       const { time } = world;
@@ -283,12 +283,12 @@ describe('a member that consumed an epoch unknown to the new leader', () => {
       let records = consumer[Symbol.asyncIterator]();
       for (let taken = 0; taken < 3; taken++) {
         const record = await time.complete(nextRecord(records), 30_000);
-        if (who !== 'it') await time.complete(consumer.commit(record), 30_000);
+        if (resumingMember !== 'that member') await time.complete(consumer.commit(record), 30_000);
       }
-      if (who !== 'it') await time.complete(consumer.close(), 30_000);
+      if (resumingMember !== 'that member') await time.complete(consumer.close(), 30_000);
       await replace(second, first);
       await write('later', 3);
-      if (who !== 'it') {
+      if (resumingMember !== 'that member') {
         consumer = join();
         records = consumer[Symbol.asyncIterator]();
       }

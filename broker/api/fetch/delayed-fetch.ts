@@ -50,7 +50,7 @@ export class DelayedFetch {
   readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
   readonly #proofs: Promise<void>[] = [];
   #bytes = 0;
-  /** Response space set aside for `#diskReads`. */
+  /** Response space reserved for `#diskReads`. */
   #reservedBytes = 0;
   #hasFailure: boolean;
   /** Set when a batch did not fit. Nothing more is read, so that no further read is wasted. */

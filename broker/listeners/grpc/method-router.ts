@@ -10,7 +10,7 @@ import type { Admission } from '../../api/admission.ts';
 import { type IncomingRequest } from '../../api/admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
 
-/** Who this broker is, according to its data directory. Clients can arrive before any metadata. */
+/** This broker's identity, from its data directory. Clients can arrive before any metadata. */
 export interface BrokerIdentity {
   readonly clusterId: string;
   readonly nodeId: NodeId;

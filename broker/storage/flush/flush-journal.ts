@@ -4,7 +4,9 @@
  *
  * The journal is a ring of fixed-size files. Once half are full, the logs with data in them are
  * flushed in place, which frees those files for reuse. Truncation and deletion need no entries:
- * they set a fence in the log's metadata, below which blocks are ignored.
+ * they save a *fence* in the log's metadata, a sequence number below which recovery ignores that
+ * log's entries. The *floor*, saved in `LogStore`, is the sequence number below which blocks are
+ * obsolete for all logs.
  *
  * Invariants:
  * - Blocks are written one at a time, so only the last one can be torn.
@@ -81,7 +83,7 @@ export class FlushJournal {
   #isSuspended = false;
   #isClosed = false;
 
-  /** Assumes that all files are free, because their contents have been redone. */
+  /** Assumes that all files are free, because their contents have been replayed. */
   constructor(options: FlushJournalOptions, nextSequence: number) {
     this.#options = options;
     this.#nextSequence = nextSequence;

@@ -141,7 +141,7 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
     return bytes;
   }
 
-  /** Completes an acknowledged batch. Returns other batches that have now failed for good. */
+  /** Completes an acknowledged batch. Returns other batches that have now failed permanently. */
   acknowledge(batch: ProducerBatch<Waiters>, nowMs: number): readonly BatchFailure<Waiters>[] {
     this.#inFlight--;
     this.#failures = 0;
@@ -153,7 +153,7 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
     return this.#settle(nowMs, 0);
   }
 
-  /** Records a failed attempt. Returns the batches that have now failed for good. */
+  /** Records a failed attempt. Returns the batches that have now failed permanently. */
   reject(
     batch: ProducerBatch<Waiters>,
     failure: HighwaterError,

@@ -34,10 +34,10 @@ const storedBit = 0x8000_0000;
  * |      4 | magic 0x184D2204, little-endian                                              |
  * |      1 | FLG: 2 content checksum, 3 content size, 4 block checksum, 5 independent, 0 dictionary |
  * |      1 | BD: 4–6 block size, 4 = 64 KiB … 7 = 4 MiB                                   |
- * | 8, 4   | content size, dictionary id, if FLG says so                                  |
+ * | 8, 4   | content size, dictionary id, if set in FLG                                   |
  * |      1 | header checksum                                                              |
- * |      4 | block length, highest bit: stored as it is; then the block, then its checksum |
- * |      4 | 0: end of the blocks, then the content checksum, if FLG says so              |
+ * |      4 | block length, highest bit: uncompressed; then the block, then its checksum |
+ * |      4 | 0: end of the blocks, then the content checksum, if set in FLG               |
  */
 function lz4DecompressedBytes(frame: Buffer, maxBytes: number): number | BatchError {
   if (frame.length < 7 || frame.readUInt32LE(0) !== magic) return corrupt('invalid frame header');

@@ -175,11 +175,11 @@ class NodeFileHandle implements FileHandle {
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<number> {
-    const gathered = coalesceForWritev(buffers);
+    const coalesced = coalesceForWritev(buffers);
     return this.#call<number>('write', (descriptor, done) => {
-      const [first] = gathered;
+      const [first] = coalesced;
       if (first === undefined) done(null, 0);
-      else if (gathered.length > 1) fs.writev(descriptor, gathered, position, done);
+      else if (coalesced.length > 1) fs.writev(descriptor, coalesced, position, done);
       else fs.write(descriptor, first, 0, first.length, position, done);
     });
   }
@@ -260,27 +260,27 @@ const isLarge = (buffer: Uint8Array): boolean => buffer.length >= tinyBytes;
  */
 export function coalesceForWritev(buffers: readonly Uint8Array[]): readonly Uint8Array[] {
   if (buffers.length <= maxVectors && buffers.every(isLarge)) return buffers;
-  const gathered: Uint8Array[] = [];
+  const coalesced: Uint8Array[] = [];
   let tiny: Uint8Array[] = [];
   let tinyTotal = 0;
   const join = () => {
     const [first] = tiny;
-    if (first !== undefined) gathered.push(tiny.length === 1 ? first : Buffer.concat(tiny));
+    if (first !== undefined) coalesced.push(tiny.length === 1 ? first : Buffer.concat(tiny));
     tiny = [];
     tinyTotal = 0;
   };
   for (const buffer of buffers) {
     // One joined run may still be open, so stop one below the limit.
-    if (gathered.length >= maxVectors - 1) break;
+    if (coalesced.length >= maxVectors - 1) break;
     if (isLarge(buffer) || tinyTotal + buffer.length > maxJoinedBytes) join();
-    if (isLarge(buffer)) gathered.push(buffer);
+    if (isLarge(buffer)) coalesced.push(buffer);
     else if (buffer.length > 0) {
       tiny.push(buffer);
       tinyTotal += buffer.length;
     }
   }
   join();
-  return gathered;
+  return coalesced;
 }
 
 /**

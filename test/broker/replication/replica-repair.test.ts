@@ -249,7 +249,7 @@ describe('corruption found by a truncation', () => {
     ['is missing', shorten],
   ])(
     'stops the replica and marks the damage if a batch before the truncation offset %s',
-    async (_, spoil) => {
+    async (_, injectDamage) => {
       const { world, manager, emitted } = await createManager({
         reserveBytes: 0,
         tailCacheBytes: 0,
@@ -264,7 +264,7 @@ describe('corruption found by a truncation', () => {
         follower.log.append([batch({ baseOffset, payload: 600 })]);
         await world.settle();
       }
-      await spoil(world, follower);
+      await injectDamage(world, follower);
 
       await world.run(follower.log.truncate(offset(3), false));
       expect(follower.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });

@@ -317,7 +317,7 @@ describe('LogDirectory with many logs', () => {
     expect(storedEnds(world)).toEqual(new Set([20]));
   });
 
-  it('unloads logs in shared commits even if their flushes finish one by one', async () => {
+  it('batches the metadata commits that unload idle logs, even if their flushes finish one by one', async () => {
     const world = await activeLogs(1);
     world.disk.faults.add(onOperation('sync'), slowBy(1));
     await world.run(world.directory.checkpoint());

@@ -52,9 +52,9 @@ describe('Admin.events', () => {
     const pending = events.next();
     await cluster.time.advance(1_000);
     const thrown = rejection(
-      Promise.resolve(events.throw?.(new HighwaterError('INTERNAL', 'no room'))),
+      Promise.resolve(events.throw?.(new HighwaterError('INTERNAL', 'disk full'))),
     );
-    expect((await cluster.run(thrown, 100)).message).toBe('no room');
+    expect((await cluster.run(thrown, 100)).message).toBe('disk full');
     expect(await cluster.run(pending, 100)).toEqual(end);
   });
 

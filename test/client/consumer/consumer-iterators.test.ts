@@ -100,7 +100,7 @@ describe('exiting a consumer loop', () => {
     expect(cluster.commits).toEqual([1, 2]);
   });
 
-  it('does not redeliver the committed part of a batch, nor does a failed run', async () => {
+  it('does not redeliver committed records after an early return or a handler error', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();

@@ -86,8 +86,8 @@ describe('Reader shutdown', () => {
     const batches = hw.reader({ topic: 'orders' }).batches();
     const pending = batches.next();
     await cluster.time.advance(1_000);
-    const failure = rejection(batches.throw(new HighwaterError('INTERNAL', 'no room')));
-    expect((await cluster.run(failure, 100)).message).toBe('no room');
+    const failure = rejection(batches.throw(new HighwaterError('INTERNAL', 'disk full')));
+    expect((await cluster.run(failure, 100)).message).toBe('disk full');
     expect(await cluster.run(pending, 100)).toEqual({ value: undefined, done: true });
     await cluster.time.advance(1_000);
     expect(partition?.watchers.size).toBe(0);

@@ -391,7 +391,7 @@ class FakeBroker {
     this.#server.unary(metadataService.getMetadata, async ({ linearizable }) => {
       if (!this.respondsToProbes) await new Promise<never>(() => undefined);
       if (linearizable && !cluster.hasController)
-        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
+        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller responded');
       return cluster.metadata(true);
     });
     this.#server.stream(metadataService.watchMetadata, (stream) => ({
@@ -431,7 +431,7 @@ class FakeBroker {
       const expected = request.expectedReplicas.join();
       const found = partition.target ?? partition.replicas ?? [...cluster.brokers.keys()];
       if (expected !== '' && expected !== found.join()) {
-        const message = `${request.topic}/${request.partition} was placed anew`;
+        const message = `${request.topic}/${request.partition} was reassigned concurrently`;
         throw new HighwaterError('INVALID_REASSIGNMENT', message);
       }
       if (request.replicas.some((id) => cluster.fenced.has(id)))
@@ -457,7 +457,7 @@ class FakeBroker {
       if (!cluster.supportsProducerIds)
         throw new HighwaterError('UNSUPPORTED_VERSION', 'no producer ids here');
       if (!cluster.hasController)
-        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
+        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller responded');
       return {
         producerId: producerId(cluster.nextProducer++),
         producerEpoch: producerEpoch(cluster.firstProducerEpoch),
@@ -659,7 +659,7 @@ function registerEventService(server: RpcServer, cluster: FakeCluster): void {
     onMessage: ({ fromSequence }) => {
       if (!cluster.hasController)
         return stream.cancel(
-          new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered'),
+          new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller responded'),
         );
       const events = cluster.events.filter(({ sequence }) => sequence >= fromSequence);
       stream.send({ events, caughtUp: true });

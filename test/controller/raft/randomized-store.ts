@@ -86,14 +86,14 @@ function randomWrite(
     return { effects: [{ kind: 'install-snapshot', snapshot }], after };
   }
   const least = Math.max(known.base.index, known.snapshot?.index ?? 0);
-  const isCut = dice < 5 && last > least;
-  const from = isCut ? least + 1 + random.below(last - least) : last + 1;
-  const term = termOf(last) + (isCut ? 1 : 0);
+  const truncates = dice < 5 && last > least;
+  const from = truncates ? least + 1 + random.below(last - least) : last + 1;
+  const term = termOf(last) + (truncates ? 1 : 0);
   const added = Array.from({ length: 1 + random.below(4) }, (_, at) => entryAt(from + at, term));
   const append: PersistEffect = { kind: 'append', entries: added };
   const kept = known.entries.filter(({ index }) => index < from);
   return {
-    effects: isCut ? [{ kind: 'truncate', from: logIndex(from) }, append] : [append],
+    effects: truncates ? [{ kind: 'truncate', from: logIndex(from) }, append] : [append],
     after: { ...known, entries: [...kept, ...added] },
   };
 }

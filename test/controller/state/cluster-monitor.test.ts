@@ -56,7 +56,7 @@ describe('ClusterMonitor', () => {
         const { time, heartbeat, isFenced } = startMonitor(sessionMs);
         time.clock.after(heartbeatMs, heartbeat);
         await time.advance(heartbeatMs + sessionMs);
-        expect(isFenced(), `${sessionMs} ms, heard at ${heartbeatMs}`).toBe(false);
+        expect(isFenced(), `${sessionMs} ms, heartbeat at ${heartbeatMs}`).toBe(false);
         await time.advance(0.05 * sessionMs + 3);
         expect(isFenced(), `${sessionMs} ms, silent since ${heartbeatMs}`).toBe(true);
       }

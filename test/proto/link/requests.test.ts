@@ -287,7 +287,7 @@ describe('LinkRequests', () => {
       const options = { clock: world.time.clock, logger: silentLogger };
       acceptRequests(b.endpoint, 'control', () => service, options);
       const open = () => openRequests(a.endpoint, { to: b.address, kind: 'control' }, {}, options);
-      return { open, answers: releases };
+      return { open, releases };
     }
 
     const settle = (call: Promise<unknown>): Promise<unknown> =>
@@ -300,7 +300,7 @@ describe('LinkRequests', () => {
       );
 
     test('rejects payloads while out of credit and accepts them again after a response', async () => {
-      const { open, answers: releases } = await slowPeer();
+      const { open, releases } = await slowPeer();
       const requests = open();
       const bulk = { header, payload: [header] };
       const first = requests.call(1, { header, payload: fullWindow }, 1_000);
@@ -314,7 +314,7 @@ describe('LinkRequests', () => {
     });
 
     test('counts timed-out calls against the limit until their handlers finish', async () => {
-      const { open, answers: releases } = await slowPeer();
+      const { open, releases } = await slowPeer();
       const requests = open();
       const calls = Array.from({ length: limits.maxLinkRequests }, () =>
         requests.call(1, { header }, 100),
@@ -331,7 +331,7 @@ describe('LinkRequests', () => {
     test.each(['is being dialled', 'is up'])(
       'delivers a call, and reports maybe-written, if its stream is closed while the link %s',
       async (state) => {
-        const { open, answers: releases } = await slowPeer();
+        const { open, releases } = await slowPeer();
         if (state === 'is up') await settle(open().call(2, { header }, 1_000));
         const requests = open();
         const call = requests.call(1, { header }, 1_000);

@@ -23,7 +23,7 @@ const records = sampleRecords();
  * tests of its encoder leave that record out.
  */
 const recent = records.filter((record) => record.value?.length !== 9000);
-/** kafkajs and @platformatic/kafka write epoch 0 and sequence 0 beside producer id -1. */
+/** kafkajs and @platformatic/kafka write epoch 0 and sequence 0 with producer ID -1. */
 const peerSeal = { producerId: -1, producerEpoch: 0, baseSequence: 0 };
 
 beforeAll(async () => {

@@ -316,14 +316,14 @@ class ProductionController {
   image: MetadataImage;
   /** The revision of each published version. */
   readonly revisions: Revision[] = [];
-  readonly #upkeep: MaintenanceState;
+  readonly #maintenance: MaintenanceState;
   readonly #checker = new InvariantChecker();
   /** A counter for unique storage and incarnation IDs. */
   #lastId = 0;
 
   constructor(nodes: readonly NodeId[], options: ControllerOptions) {
     const { minInsyncReplicas, semiSyncReplicas } = options;
-    this.#upkeep = createMaintenanceState({
+    this.#maintenance = createMaintenanceState({
       ...defaultMaintenanceOptions,
       graceMs: 0,
     });
@@ -340,7 +340,7 @@ class ProductionController {
   fence(node: NodeId): boolean {
     const broker = this.image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') return false;
-    const why = { fences: this.#upkeep.fences, reason: 'session expired' };
+    const why = { fences: this.#maintenance.fences, reason: 'session expired' };
     const { records, events } = decideFence(this.image, broker, why);
     this.#commit({ kind: 'decided', records, events, response: undefined });
     return true;
@@ -351,7 +351,7 @@ class ProductionController {
     const storageStamp = this.image.brokers.get(nodeId)?.storageStamp ?? 0;
     const flags = { wantsShutdown: false, diskFailing: false };
     const request = { nodeId, brokerEpoch: epoch, revision: applied, storageStamp, ...flags };
-    const terms = { ...this.#upkeep, renewsStamp: false };
+    const terms = { ...this.#maintenance, renewsStamp: false };
     this.#commit(decideHeartbeat(this.image, request, terms));
   }
 
@@ -407,11 +407,11 @@ class ProductionController {
     const partition = partitionNumber(0);
     const report = { topicId: theTopic, partition, leaderEpoch, verifiedEpoch, storedEnd, suspect };
     const from = { nodeId, brokerEpoch: effect.brokerEpoch };
-    recordReports(this.#upkeep.elections, this.image, from, [report]);
+    recordReports(this.#maintenance.elections, this.image, from, [report]);
   }
 
   elect(): void {
-    const { elections } = this.#upkeep;
+    const { elections } = this.#maintenance;
     this.#commit(decideElections(elections, this.image, elections.open.values(), 0));
   }
 
@@ -461,7 +461,7 @@ class ProductionController {
     const delta = deltaBetween(this.image, next.image);
     this.image = next.image;
     this.#checker.check(this.image);
-    trackImage(this.#upkeep, delta, 0);
+    trackImage(this.#maintenance, delta, 0);
   }
 
   #hosted(): HostedPartition {

@@ -173,7 +173,7 @@ describe('AckLevelChecker', () => {
   });
 });
 
-describe('checks of a new leader', () => {
+describe('invariant checks on a newly elected leader', () => {
   it('fail when two processes lead the same epoch', () => {
     const checker = new SingleLeaderChecker(new World(1));
     checker.changed(change(seen(1, { role: leading() })));

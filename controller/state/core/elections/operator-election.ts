@@ -139,7 +139,7 @@ function decideTransfer(
 ): Outcome<ElectLeaderResult> {
   const { partition } = hosted;
   const { leader, successor } = partition;
-  // An unclean request is satisfied by any leader. The preferred one may be gone for good.
+  // An unclean request is satisfied by any leader. The preferred one may never return.
   const wanted = request.leader ?? (request.unclean ? undefined : partition.replicas[0]);
   if (wanted === undefined || (wanted === leader && successor === undefined))
     return decided(noLoss);

@@ -121,8 +121,8 @@ async function checkRandomFetch(random: SeededRandom, logs: Log[], node: Node): 
   // The first partition always makes progress, so a client that rotates the order never starves.
   const first = takenUpTo([])[0]?.taken[1];
   // The exception is a message-sized batch in a topic whose limit has since been lowered.
-  const isForeseen = ranges[0]?.log.maxBatchBytes === limits.maxBatchBytes;
-  if (writes === 0 && first !== undefined && (isForeseen || first < 2 ** 20))
+  const allowsLargestBatch = ranges[0]?.log.maxBatchBytes === limits.maxBatchBytes;
+  if (writes === 0 && first !== undefined && (allowsLargestBatch || first < 2 ** 20))
     expect(got[0]?.taken.length, 'the first partition received no batch').toBeGreaterThan(1);
 }
 

@@ -91,7 +91,7 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(3);
   });
 
-  it('does not wait for a follower that trails by the whole join window', () => {
+  it('does not hold back the high watermark for a follower that lags by joinWindowMs', () => {
     const state = chasing(joinWindowMs);
     write(state);
     expect(state.watermark).toBe(3);

@@ -339,7 +339,7 @@ describe('storage startup with missing files', () => {
     expect(world.log().damage).toMatchObject({ at: 0 });
   });
 
-  it("marks an active log as damaged even though the redo restores its missing segment's length", async () => {
+  it('marks an active log as damaged even though journal replay recreates its missing segment at full length', async () => {
     const world = await afterCrash();
     const fs = world.disk.mount(world.time.clockFor('test'));
     await world.run(fs.remove(`/data/logs/${logName(keyOf(0))}/00000000000000000000.log`));

@@ -135,7 +135,7 @@ describe('highwater cluster spread', () => {
       for (const { partition, to } of moves) cluster.reassign('orders', partition, to);
     });
     const { code, out, err } = await spread('--moves 1');
-    expect(err).toMatch(/skipped: orders\/\d was placed anew/);
+    expect(err).toMatch(/skipped: orders\/\d was reassigned concurrently/);
     expect(out).toContain('Nothing to reassign');
     expect(code).toBe(0);
   });

@@ -104,7 +104,7 @@ describe('PartitionQueue', () => {
     expect(harness.log.values).toEqual([3]);
   });
 
-  it('bumps the producer epoch after a batch is rejected for good', () => {
+  it('bumps the producer epoch after a batch is rejected permanently', () => {
     const harness = createHarness();
     for (let index = 0; index < 3; index++) harness.append(1);
     harness.pump();

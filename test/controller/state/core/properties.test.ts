@@ -55,7 +55,7 @@ function plain(image: MetadataImage) {
       {
         ...counts,
         topics: [...counts.topics.entries()],
-        deputies: counts.secondReplicas.entries(),
+        secondReplicas: counts.secondReplicas.entries(),
       },
     ]),
     requests: [...requests.order.values()].map((id) => [id, requests.byId.get(id)]),

@@ -40,7 +40,7 @@ describe('controller reachability', () => {
     expect(missingBrokers(withFenced(fenced), own.map(nodeId))).toEqual(missing);
   });
 
-  it('counts brokers without partitions as missing when all brokers are fenced', () => {
+  it('treats even brokers without partitions as unreachable when all brokers are fenced', () => {
     expect(missingBrokers(withFenced([1, 2], new DecisionWorld([1, 2])), [])).toEqual([1, 2]);
   });
 

@@ -82,14 +82,14 @@ describe.skipIf(!mountable)('nodeFileSystem on a full disk (needs root to mount 
 describe('coalesceForWritev', () => {
   test('joins tiny neighbours, passes large ones uncopied and stays within 1024 vectors', () => {
     const large = Buffer.alloc(8192, 'L');
-    const gathered = coalesceForWritev([
+    const coalesced = coalesceForWritev([
       Buffer.from('a'),
       Buffer.from('b'),
       large,
       Buffer.from('c'),
     ]);
-    expect(gathered.map((buffer) => buffer.length)).toEqual([2, 8192, 1]);
-    expect(gathered[1]).toBe(large);
+    expect(coalesced.map((buffer) => buffer.length)).toEqual([2, 8192, 1]);
+    expect(coalesced[1]).toBe(large);
     const many = coalesceForWritev(Array.from({ length: 3000 }, () => large));
     expect(many.length).toBeLessThanOrEqual(1024);
   });

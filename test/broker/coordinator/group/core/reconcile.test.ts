@@ -146,7 +146,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('join' as const), name, both: fc.boolean() }),
   fc.record({ kind: fc.constant('leave' as const), name }),
   fc.record({ kind: fc.constant('expire' as const), name }),
-  fc.record({ kind: fc.constant('hear' as const), name }),
+  fc.record({ kind: fc.constant('receive' as const), name }),
   fc.record({ kind: fc.constant('own' as const), name }),
   fc.record({ kind: fc.constant('commit' as const), name }),
   fc.record({ kind: fc.constant('crowd' as const), name }),
@@ -176,7 +176,7 @@ describe('group reconciliation', () => {
             model.apply(decideRemoval(model.group, [item.name], topicCatalog(model.image), model));
             if (item.kind === 'expire') actor.isAlive = false;
           }
-          if (item.kind === 'hear' && isMember) model.receive(actor);
+          if (item.kind === 'receive' && isMember) model.receive(actor);
           if (item.kind === 'own' && isMember && actor.isAlive) model.own(item.name, actor);
           if (item.kind === 'commit') model.commit(item.name, actor);
           model.check();

@@ -10,7 +10,7 @@ import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
 import { DecisionWorld, rejection, worldWithTopic } from '../../decision-world.ts';
 
 describe('broker intent', () => {
-  it('drain moves leadership away for good but keeps the broker in the ISR', () => {
+  it('drain moves leadership away permanently but keeps the broker in the ISR', () => {
     const world = worldWithTopic();
     world.commit(decideIntent(world.image, nodeId(1), 'drain'));
     world.settle();

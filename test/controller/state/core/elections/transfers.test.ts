@@ -184,20 +184,21 @@ describe('leadership transfer', () => {
       const assignment = [2, 2, 2, 3, 3].map((other) => [1, other].map(nodeId));
       world.createTopic('orders', { assignment });
       const states = () => [...world.topic('orders').partitions.values()];
-      /** Completes all transfers except the stuck one and, if `isCut`, those from broker 2. */
-      const completeTransfers = (isCut = false): void => {
+      /** Completes all transfers except the stuck one and, if `isIsolated`, those from broker 2. */
+      const completeTransfers = (isIsolated = false): void => {
         for (const { partition, leaderEpoch, partitionEpoch, leader, successor } of states()) {
-          if (successor === undefined || partition === stuck || (isCut && leader === 2)) continue;
+          if (successor === undefined || partition === stuck || (isIsolated && leader === 2))
+            continue;
           const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
           world.propose(world.proposal('orders', [], change), leader);
         }
         world.electAll(1);
       };
       /** Runs a rebalance and lets unfinished transfers time out. */
-      const balance = (isCut = false): void => {
+      const balance = (isIsolated = false): void => {
         world.nowMs += defaultMaintenanceOptions.rebalanceIntervalMs;
         world.settle();
-        completeTransfers(isCut);
+        completeTransfers(isIsolated);
         world.nowMs += defaultMaintenanceOptions.transferTimeoutMs;
         world.settle();
       };
@@ -297,7 +298,7 @@ describe('leadership transfer', () => {
   });
 });
 
-describe('a drain with more stuck transfers than slots', () => {
+describe('draining a broker when stuck leadership transfers fill the concurrency limit', () => {
   const { maxTransfers, transferTimeoutMs } = defaultMaintenanceOptions;
 
   function statesOf(world: DecisionWorld): PartitionState[] {
@@ -347,7 +348,7 @@ describe('a drain with more stuck transfers than slots', () => {
     expect(world.partition('orders', maxTransfers).successor).toBe(3);
   });
 
-  it('eventually tries the other partitions with the same successor', () => {
+  it('eventually transfers the remaining partitions, even to the same target broker', () => {
     const world = drained(Array.from({ length: maxTransfers + 10 }, () => [1, 2]));
     completeTransfers(world, 2, maxTransfers);
     expect(ledBy(world, 2)).toBe(10);
