@@ -216,6 +216,7 @@ function replayTranscripts({ parseTranscript, replay }: typeof Transcript): void
   }
 }
 
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- types the module at `path`
 function loader<Module>(
   path: string,
   run: (module: Module, seed: number) => unknown,
