@@ -45,7 +45,9 @@ describe('a log that loses its tail while the node runs', () => {
 
   type Fixture = Awaited<ReturnType<typeof withRecords>>;
 
-  /** Expects the node to match the other replicas byte for byte and be in sync, without a restart. */
+  /**
+   * Expects the node to match the other replicas byte for byte and be in sync, without a restart.
+   */
   async function expectRefilled({ time, cluster, node, send, logAt }: Fixture, withinMs: number) {
     await time.advance(withinMs);
     await send();

@@ -27,7 +27,11 @@ describe('an isolated coordinator below min ISR', () => {
     if (coordinator === undefined) throw new Error('the group has no coordinator');
     const others = cluster.brokers.filter((node) => node !== coordinator);
 
-    for (const node of others) node.kill();
+    // Stop cleanly: after a crash, the election would wait for the isolated broker.
+    for (const node of others) {
+      await time.complete(node.running?.stop() ?? Promise.resolve(), 30_000);
+      node.kill();
+    }
     await time.runUntil(() => groupLogAt(coordinator)?.isr.length === 1, 10_000);
     for (const { id } of cluster.nodes.filter((node) => node !== coordinator)) {
       network.cut(coordinator.id, id);

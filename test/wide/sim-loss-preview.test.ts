@@ -40,7 +40,9 @@ describe('data loss estimates of cluster elect', () => {
     };
   }
 
-  /** Loses the first broker while the second is refilling a new disk and the third is far behind. */
+  /**
+   * Loses the first broker while the second is refilling a new disk and the third is far behind.
+   */
   async function halfCopied(recovery: string) {
     const fixture = await threeReplicas({
       'min.insync.replicas': '1',

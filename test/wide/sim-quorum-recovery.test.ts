@@ -7,8 +7,8 @@ import { startCluster } from '../sim/scenarios/setup.ts';
 
 describe('quorum recovery that loses replica state changes', () => {
   /**
-   * Writes one record to `replicas`, then stops controller 1. `recover` restores the quorum from that
-   * stale controller.
+   * Writes one record to `replicas`, then stops controller 1. `recover` restores the quorum from
+   * that stale controller.
    */
   async function setUp(replicas: readonly number[], config: Record<string, string> = {}) {
     const roles = [

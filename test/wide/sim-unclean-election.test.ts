@@ -185,8 +185,8 @@ describe('a replica that rejoins after an unclean election', () => {
 
 describe('an unclean election during a bounded read', () => {
   /**
-   * Both replicas have five records. Five more, of a later epoch, are lost once the read has started.
-   * Returns the number of records read and the error code, if any.
+   * Both replicas have five records. Five more, of a later epoch, are lost once the read has
+   * started. Returns the number of records read and the error code, if any.
    */
   async function readAcrossTruncation(optionsOf: (survivor: number) => Partial<ReaderOptions>) {
     const { world, cluster } = createCluster(['controller', 'broker', 'broker']);
@@ -211,9 +211,8 @@ describe('an unclean election during a bounded read', () => {
     await writeFive();
 
     const options = { topic: 't', follow: false, prefetchBytesMax: 1, session: new Session() };
-    const records = client
-      .reader({ ...options, ...optionsOf(survivor.id) })
-      [Symbol.asyncIterator]();
+    const reader = client.reader({ ...options, ...optionsOf(survivor.id) });
+    const records = reader[Symbol.asyncIterator]();
     let pending = records.next();
     // The reader now knows the log end offset but has received no records.
     await time.advance(3);

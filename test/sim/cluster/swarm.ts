@@ -10,7 +10,7 @@ import type { Acks } from '../../../proto/model/acks.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { choose } from '../world.ts';
 
-export const clusterFaultKinds = [
+const clusterFaultKinds = [
   'kill',
   'kill-leader',
   'power',

@@ -2,7 +2,7 @@
 
 import { findNode } from '../../support/runtime/directory-tree.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
-import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
+import type { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 
 export const tailDamageKinds = ['flipped bit', 'missing batch', 'missing segment'] as const;
 export type TailDamage = (typeof tailDamageKinds)[number];

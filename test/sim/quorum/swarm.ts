@@ -6,7 +6,7 @@
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { choose } from '../world.ts';
 
-export const faultKinds = [
+const faultKinds = [
   'kill',
   'power',
   'pause',

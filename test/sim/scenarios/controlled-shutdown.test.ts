@@ -134,7 +134,9 @@ describe('a leader shutdown whose election outlasts a heartbeat', () => {
       network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
     const stop = (node = 2) => cluster.node(node)?.running?.stop() ?? Promise.reject();
     const leader = () => cluster.partitions()[0]?.state.leader;
-    /** Queues the leader's ready report and its next heartbeat behind one slow controller commit. */
+    /**
+     * Queues the leader's ready report and its next heartbeat behind one slow controller commit.
+     */
     const stopBehindChange = async () => {
       const stopped = stop();
       await time.runUntil(() => cluster.partitions()[0]?.state.successor === 3, 1_000);

@@ -9,7 +9,9 @@ import { World } from '../world.ts';
 import { connectClient, createCluster } from './setup.ts';
 
 describe('a controller whose log was replaced by a snapshot', () => {
-  /** Starts three controllers and a broker. Every entry triggers a snapshot that discards the log. */
+  /**
+   * Starts three controllers and a broker. Every entry triggers a snapshot that discards the log.
+   */
   async function trimmedCluster() {
     const roles = ['controller', 'controller', 'controller', 'broker'] as const;
     const snapshots = { everyBytes: 1, trailingBytes: 0, chunkBytes: 100 };

@@ -105,7 +105,9 @@ describe('clients after quorum recovery loses a topic change', () => {
 describe('recovery from a controller with a stale ISR', () => {
   const records = 5;
 
-  /** All records are on two of three brokers; the third, which has none, is the first to come back. */
+  /**
+   * All records are on two of three brokers; the third, which has none, is the first to come back.
+   */
   async function firstIsBehind() {
     const { world, cluster } = createCluster([
       'controller',

@@ -51,7 +51,9 @@ export async function replicatedTopic(config: Record<string, string> = {}) {
   };
 }
 
-/** Reads linearizably while a paused follower holds the high watermark below an acknowledged write. */
+/**
+ * Reads linearizably while a paused follower holds the high watermark below an acknowledged write.
+ */
 export async function readAfterSemiSyncWrite(): Promise<string[]> {
   const { laggard, send, readAll } = await replicatedTopic({});
   await send('first', 'all');

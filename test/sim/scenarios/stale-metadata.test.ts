@@ -164,11 +164,11 @@ describe('a node that restarts from an old metadata snapshot', () => {
     for (const node of cluster.nodes) node.start();
     const first = await run(connectClient(cluster));
     await world.time.advance(1_000);
-    for (const name of ['grown', 'anew']) await run(first.admin.createTopic({ name }));
+    for (const name of ['grown', 'recreated']) await run(first.admin.createTopic({ name }));
     await run(first.admin.createTopic({ name: 'fills-the-log', partitions: 60 }));
     await run(first.admin.addPartitions('grown', 4));
-    await run(first.admin.deleteTopic('anew'));
-    await run(first.admin.createTopic({ name: 'anew' }));
+    await run(first.admin.deleteTopic('recreated'));
+    await run(first.admin.createTopic({ name: 'recreated' }));
     const keyed = { topic: 'grown', key: 'kk', value: 'a' };
     const { partition } = await run(first.producer().send(keyed));
     expect(partition).not.toBe(0);
@@ -177,7 +177,7 @@ describe('a node that restarts from an old metadata snapshot', () => {
     cluster.node(1)?.start();
     const sent = connectClient(cluster).then((client) => {
       const producer = client.producer();
-      const sends = [producer.send(keyed), producer.send({ topic: 'anew', value: 'b' })];
+      const sends = [producer.send(keyed), producer.send({ topic: 'recreated', value: 'b' })];
       return Promise.all(sends.map((send) => send.then((receipt) => receipt.partition, String)));
     });
     await world.time.advance(1_000);

@@ -6,7 +6,9 @@ import { readAfterSemiSyncWrite, replicatedTopic } from './replicated-topic.ts';
 /** Each value fills most of a segment, so that the last one has a segment of its own. */
 const padded = (value: string): string => value.padEnd(3_000);
 
-/** Acknowledges two records, kills all brokers, and restarts only the leader, with a damaged log. */
+/**
+ * Acknowledges two records, kills all brokers, and restarts only the leader, with a damaged log.
+ */
 async function damagedLeaderReturns(acks: Acks, damage: TailDamage, config = {}) {
   const scene = await replicatedTopic({
     'segment.bytes': damage === 'missing segment' ? '4096' : '65536',
