@@ -1,9 +1,27 @@
-/** The public API of the `highwater` package. Start with {@link connect}. */
+/**
+ * The public API of the `highwater` package. Start with {@link connect}.
+ * @module highwater
+ */
 
 export type { Acks } from '../proto/model/acks.ts';
-export { type ErrorCode, type ErrorOutcome, HighwaterError } from '../proto/model/errors.ts';
-export type { CompressionName } from '../proto/records/compression-id.ts';
-export type { RecordHeader } from '../proto/records/record-cursor.ts';
+export {
+  type ErrorCode,
+  type ErrorOutcome,
+  HighwaterError,
+  type HighwaterErrorOptions,
+} from '../proto/model/errors.ts';
+export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
+export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
+export type { BatchHeader } from '../proto/records/batch-header.ts';
+export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
+export type { RecordCursor, RecordHeader } from '../proto/records/record-cursor.ts';
+export type {
+  HeaderInput,
+  HeaderPair,
+  RecordBytes,
+  RecordHeaders,
+} from '../proto/records/record-writer.ts';
+export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
 export type { HeldLeadership, KeptReplica } from './admin/blockers.ts';

@@ -78,7 +78,7 @@ async function openMeta(keyValue: KeyValueOpener, path: string): Promise<KeyValu
   } catch (caught) {
     const error = HighwaterError.from(caught);
     if (error.code !== 'DAMAGED_LOG') throw caught;
-    const advice = `Back up ${path}, then follow the procedure for replacing a disk (docs/operations.md).`;
+    const advice = `Back up ${path}, then follow the procedure for replacing a disk (docs/operations/replace-a-disk.md).`;
     throw new HighwaterError('DAMAGED_LOG', `${error.message}. ${advice}`, { cause: caught });
   }
 }

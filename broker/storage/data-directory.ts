@@ -29,7 +29,7 @@ import {
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
 
-/** The version of the on-disk layout, which docs/storage-format.md describes. */
+/** The version of the on-disk layout, which docs/reference/storage-format.md describes. */
 export const directoryFormat = 1;
 
 /** Enough for the final commits, which reuse each other's pages in the `meta` store. */

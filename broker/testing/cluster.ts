@@ -1,6 +1,7 @@
 /**
  * `highwater/testing`: a whole cluster in one process, with real nodes and real connections on free
  * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
+ * @module highwater/testing
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -65,7 +66,10 @@ export class Cluster implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Resolves once every node is ready. Aborting `signal` before then closes the cluster. */
+  /**
+   * Resolves once every node is ready. Aborting `signal` before then closes the cluster.
+   * @internal
+   */
   static async start(
     options: ClusterOptions = {},
     signal?: AbortSignal,

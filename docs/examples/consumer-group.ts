@@ -1,9 +1,9 @@
 /**
- * A consumer group shares six partitions. One member runs in a child process and is killed. The
- * others take over its partitions, and every record is handled at least once.
+ * Two consumers share six partitions. One runs in a child process and is killed. The other takes
+ * over its partitions, so every record is handled at least once.
  *
- * A record is redelivered if its handler dies before the commit. To detect duplicates, store the
- * topic, partition and offset with the result.
+ * A record is redelivered if its consumer died before committing it. See once-in-a-database.ts for
+ * how to make that harmless.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +17,7 @@ const group = 'billing';
 const topic = 'orders';
 
 const [role, brokers = ''] = process.argv.slice(2);
-if (role === 'member') await member(brokers.split(','));
+if (role === 'member') await runMember(brokers.split(','));
 else await main();
 
 async function main(): Promise<void> {
@@ -26,12 +26,12 @@ async function main(): Promise<void> {
   await hw.admin.createTopic({ name: topic, partitions: 6, replicationFactor: 3 });
 
   const handled = new Set<string>();
-  const doomed = spawnMember(cluster.brokers, (id) => handled.add(id));
+  const child = spawnMember(cluster.brokers, (id) => handled.add(id));
   const consumer = hw.consumer({ group, topics: [topic], from: 'earliest' });
   const handling = consumer.run((record) => {
     handled.add(record.text());
   });
-  await held(hw, 2);
+  await waitForAssignment(hw, 2);
   console.log('two members share the partitions');
 
   const producer = hw.producer();
@@ -40,21 +40,21 @@ async function main(): Promise<void> {
       await producer.send({ topic, key: `customer-${id % 20}`, value: String(id) });
   })();
 
-  while (handled.size < count / 3) await pause(10);
-  doomed.kill('SIGKILL');
-  await once(doomed, 'exit');
-  await held(hw, 1);
+  while (handled.size < count / 3) await sleep(10);
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+  await waitForAssignment(hw, 1);
   console.log('one member was killed; the other holds every partition');
 
   await sending;
-  while (handled.size < count) await pause(10);
+  while (handled.size < count) await sleep(10);
   console.log(`all ${handled.size} records were handled`);
   await consumer.close();
   await handling;
 }
 
-/** Starts a member in a child process, which reports each record that it handles. */
-async function member(addresses: string[]): Promise<void> {
+/** Runs in the child process, and prints each record that it handles. */
+async function runMember(addresses: string[]): Promise<void> {
   await using hw = await connect({ brokers: addresses });
   const consumer = hw.consumer({ group, topics: [topic], from: 'earliest' });
   for await (const record of consumer) {
@@ -65,22 +65,22 @@ async function member(addresses: string[]): Promise<void> {
 
 function spawnMember(addresses: readonly string[], onHandled: (id: string) => void) {
   const program = fileURLToPath(import.meta.url);
-  const words = [...process.execArgv, program, 'member', addresses.join(',')];
-  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const args = [...process.execArgv, program, 'member', addresses.join(',')];
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   createInterface({ input: child.stdout }).on('line', onHandled);
   return child;
 }
 
-/** Resolves once all partitions are assigned across the given number of members. */
-async function held(hw: Client, members: number): Promise<void> {
+/** Resolves once the group has this many members and all partitions are assigned. */
+async function waitForAssignment(hw: Client, members: number): Promise<void> {
   for (;;) {
     const state = await hw.groups.describe(group).catch(() => undefined);
-    const partitions = new Set(state?.members.flatMap((one) => one.held));
+    const partitions = new Set(state?.members.flatMap((info) => info.held));
     if (state?.members.length === members && partitions.size === 6) return;
-    await pause(50);
+    await sleep(50);
   }
 }
 
-function pause(ms: number): Promise<void> {
+function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

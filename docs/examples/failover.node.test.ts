@@ -1,9 +1,9 @@
-/** node:test: a cluster in the test's own process, whose leader dies while a handler is at work. */
+/** Uses node:test and an in-process cluster to kill a leader while a handler is running. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';
-import { billOrders, valuesOf } from './order-billing.ts';
+import { billOrders, readValues } from './order-billing.ts';
 
 void test('every order is billed when the leader dies in the middle of a handler', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
@@ -26,11 +26,11 @@ void test('every order is billed when the leader dies in the middle of a handler
     },
   });
 
-  const wanted = ['bill for book', 'bill for lamp', 'bill for chair'];
-  while (new Set(await valuesOf(hw, 'bills')).size < wanted.length)
+  const expected = ['bill for book', 'bill for lamp', 'bill for chair'];
+  while (new Set(await readValues(hw, 'bills')).size < expected.length)
     await new Promise((resolve) => setTimeout(resolve, 20));
   stop.abort();
   await billing;
   assert.ok(isKilled);
-  assert.deepEqual(await valuesOf(hw, 'bills'), wanted);
+  assert.deepEqual(await readValues(hw, 'bills'), expected);
 });

@@ -1,8 +1,8 @@
-/** vitest: a cluster in the test's own process, whose leader dies while a handler is at work. */
+/** Uses Vitest and an in-process cluster to kill a leader while a handler is running. */
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';
 import { expect, test } from 'vitest';
-import { billOrders, valuesOf } from './order-billing.ts';
+import { billOrders, readValues } from './order-billing.ts';
 
 test('every order is billed when the leader dies in the middle of a handler', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
@@ -25,11 +25,11 @@ test('every order is billed when the leader dies in the middle of a handler', as
     },
   });
 
-  const wanted = ['bill for book', 'bill for lamp', 'bill for chair'];
-  while (new Set(await valuesOf(hw, 'bills')).size < wanted.length)
+  const expected = ['bill for book', 'bill for lamp', 'bill for chair'];
+  while (new Set(await readValues(hw, 'bills')).size < expected.length)
     await new Promise((resolve) => setTimeout(resolve, 20));
   stop.abort();
   await billing;
   expect(isKilled).toBe(true);
-  expect(await valuesOf(hw, 'bills')).toEqual(wanted);
+  expect(await readValues(hw, 'bills')).toEqual(expected);
 }, 30_000);

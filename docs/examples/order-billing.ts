@@ -1,4 +1,4 @@
-/** The billing service that `failover.vitest.test.ts` and `failover.node.test.ts` test. */
+/** The application code that the two failover examples test. */
 import type { Client, ReadRecord } from 'highwater';
 
 export interface BillingOptions {
@@ -7,7 +7,7 @@ export interface BillingOptions {
   readonly signal: AbortSignal;
 }
 
-/** Reads `orders` and writes a bill for each to `bills`, until stopped. */
+/** Writes a bill to `bills` for each record in `orders`, until the signal aborts. */
 export async function billOrders(hw: Client, options: BillingOptions): Promise<void> {
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   const producer = hw.producer({ acks: 'all' });
@@ -19,8 +19,8 @@ export async function billOrders(hw: Client, options: BillingOptions): Promise<v
   await producer.close();
 }
 
-/** Reads all record values in a topic. */
-export async function valuesOf(hw: Client, topic: string): Promise<string[]> {
+/** Returns the values of all records in a topic. */
+export async function readValues(hw: Client, topic: string): Promise<string[]> {
   const values: string[] = [];
   for await (const record of hw.reader({ topic, from: 'earliest', to: 'latest' }))
     values.push(record.text());

@@ -1,6 +1,6 @@
 /**
- * Processes keys concurrently while preserving the order within each key. Of eight handlers, only
- * one works on a key at a time, and the committed offset never passes an unhandled record.
+ * Runs up to eight handlers concurrently while keeping each key in order. The committed offset
+ * never passes an unfinished record.
  */
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';
@@ -22,27 +22,27 @@ for (let number = 1; number <= movements; number++)
   );
 
 const last = new Map<string, number>();
-let atOnce = 0;
-let mostAtOnce = 0;
-let left = accounts * movements;
+let running = 0;
+let maxRunning = 0;
+let remaining = accounts * movements;
 const consumer = hw.consumer({ group: 'ledger', topics: ['movements'], from: 'earliest' });
 await consumer.run(
   async (record) => {
     const account = String(record.key);
     const number = Number(record.text());
-    mostAtOnce = Math.max(mostAtOnce, ++atOnce);
-    // Handlers of other accounts go on while this one waits for its database.
+    maxRunning = Math.max(maxRunning, ++running);
+    // Simulates a database call. Handlers for other accounts run in the meantime.
     await new Promise((resolve) => setTimeout(resolve, 2));
     if (number !== (last.get(account) ?? 0) + 1)
       throw new Error(`${account}: ${number} came after ${last.get(account)}`);
     last.set(account, number);
-    atOnce--;
-    if (--left === 0) void consumer.close();
+    running--;
+    if (--remaining === 0) void consumer.close();
   },
   { concurrency: { byKey: 8 } },
 );
-console.log(`${accounts} accounts in order, up to ${mostAtOnce} at once`);
+console.log(`${accounts} accounts in order, up to ${maxRunning} at once`);
 const group = await hw.groups.describe('ledger');
 console.log(
-  `left to handle: ${group.partitions.reduce((sum, one) => sum + Number(one.lagRecords), 0)}`,
+  `left to handle: ${group.partitions.reduce((sum, partition) => sum + Number(partition.lagRecords), 0)}`,
 );

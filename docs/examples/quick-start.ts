@@ -1,4 +1,4 @@
-/** Quick start: a cluster in this process, a topic, one record written to three replicas and read back. */
+/** Starts an in-process cluster, writes one record to three replicas and reads it back. */
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';
 

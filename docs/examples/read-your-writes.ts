@@ -1,6 +1,6 @@
 /**
- * Read your writes from a follower. A service writes and hands its session token to another one, which
- * reads from a replica that is behind on purpose: the read waits until the replica has what was written.
+ * One service writes a record and passes its session token to another, which reads from a slow
+ * follower. The token ensures that the read includes the write.
  */
 import { connect } from 'highwater';
 import { startCluster } from 'highwater/testing';
@@ -17,7 +17,7 @@ cluster.slow(follower, 200);
 const producer = writer.producer({ acks: 'leader' });
 const receipt = await producer.send({ topic: 'profiles', key: 'ann', value: 'blue' });
 
-// The token is a string, so it can be passed in a header or a cookie.
+// The token is a string, so it fits in a header or a cookie.
 const token = writer.session().token();
 console.log(`written at offset ${receipt.offset}; the token has grown: ${token !== before}`);
 

@@ -264,6 +264,7 @@ export const errorTable = {
   },
 } as const satisfies Record<string, ErrorSpec>;
 
+/** A stable error code such as `UNKNOWN_TOPIC`. docs/reference/errors.md lists them all. */
 export type ErrorCode = keyof typeof errorTable;
 
 /**

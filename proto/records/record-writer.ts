@@ -11,8 +11,8 @@ import { sizeOfVarint, writeVarint, writeVarlong } from './varint.ts';
 /** A key or value. Strings are written as UTF-8. */
 export type RecordBytes = Uint8Array | string | null | undefined;
 
-type HeaderPair = readonly [key: string, value: RecordBytes];
-type HeaderInput = HeaderPair | { readonly key: string; readonly value: RecordBytes };
+export type HeaderPair = readonly [key: string, value: RecordBytes];
+export type HeaderInput = HeaderPair | { readonly key: string; readonly value: RecordBytes };
 
 /** Headers as an object, as pairs (which allow repeated keys), or as read from another record. */
 export type RecordHeaders = Readonly<Record<string, RecordBytes>> | readonly HeaderInput[];

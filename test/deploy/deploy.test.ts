@@ -9,7 +9,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { readProjectFile } from '../support/repository.ts';
 
 /** The page is generated from the registry, and another test checks that it is current. */
-const metrics = new Set(metricsNamedIn('docs/metrics.md'));
+const metrics = new Set(metricsNamedIn('docs/reference/metrics.md'));
 
 function metricsNamedIn(path: string): string[] {
   return [...readProjectFile(path).matchAll(/\bhighwater_[a-z0-9_]+/g)].map(([name]) => name);

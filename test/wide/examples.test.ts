@@ -26,7 +26,7 @@ it.each([
     'once-in-a-database.ts',
     [
       ...[1, 2, 3].map((instance) => `instance ${instance}: crashed after its transaction`),
-      '200 orders, 200 bills; 3 were handed out again',
+      '200 orders, 200 bills; 3 were redelivered',
     ],
   ],
   [

@@ -79,7 +79,7 @@ describe('the installed package', () => {
         );
         return (links ?? []).map((link) => join(path, '..', link));
       });
-    expect(linked).toContain('docs/operations.md');
+    expect(linked).toContain('docs/operations/replace-a-disk.md');
     expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
   });
 

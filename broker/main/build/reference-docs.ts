@@ -16,9 +16,9 @@ export function generatedDocuments(
   topicSettings: readonly SettingDefinition[],
 ): ReadonlyMap<string, string> {
   return new Map([
-    ['docs/errors.md', errorsDocument()],
-    ['docs/configuration.md', configurationDocument(topicSettings)],
-    ['docs/metrics.md', metricsDocument()],
+    ['docs/reference/errors.md', errorsDocument()],
+    ['docs/reference/configuration.md', configurationDocument(topicSettings)],
+    ['docs/reference/metrics.md', metricsDocument()],
   ]);
 }
 
@@ -84,7 +84,7 @@ function metricsDocument(): string {
     '',
     'Every node serves these metrics in the Prometheus text format at `/metrics` on its HTTP address.',
     'If `tokens-file` is set, the scraper needs a token with the `read` role (`authorization` in the scrape configuration)',
-    'or, over HTTPS, a client certificate with that role. See [Certificates](operations.md#certificates).',
+    'or, over HTTPS, a client certificate with that role. See [Monitor a cluster](../operations/monitor.md).',
     '',
     '| Name | Kind | Meaning |',
     '| --- | --- | --- |',

@@ -17,7 +17,7 @@ export const Acks = {
 /** The failure of one part of a request, such as one partition. When a whole call fails, the same
  * information is in the google.rpc.ErrorInfo of its status. */
 export interface Failure {
-  /** A stable error code such as UNKNOWN_TOPIC. See docs/errors.md. */
+  /** A stable error code such as UNKNOWN_TOPIC. See docs/reference/errors.md. */
   readonly code: string;
   /** Human-readable text. Do not parse it. */
   readonly message: string;

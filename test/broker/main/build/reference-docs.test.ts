@@ -13,7 +13,7 @@ describe('reference pages', () => {
   });
 
   it('list every table of the meta store in the storage format', () => {
-    const text = readProjectFile('docs/storage-format.md');
+    const text = readProjectFile('docs/reference/storage-format.md');
     for (const table of [...logTables, ...quorumTables])
       expect(text).toContain(`\n| \`${table}\` |`);
   });
