@@ -114,7 +114,11 @@ export class Registration {
   onRegistered(epoch: BrokerEpoch, revision: Revision): void {
     this.#registeredAt = revision;
     const fields = { brokerEpoch: epoch, revision };
-    this.#options.logger.info('broker-registered', 'Registered with the controllers.', fields);
+    this.#options.logger.info(
+      'broker-registered',
+      'This broker registered with the controllers.',
+      fields,
+    );
   }
 
   /** True if the image is at or after the revision of the registration. */

@@ -119,7 +119,10 @@ export class BrokerRole {
   serve(server: RpcServer): void {
     const { nodeId, machine, directory, authorizer, time, offsetsRetentionMs } = this.#options;
     const { clock, logger, random } = machine;
-    invariant(directory.identity !== undefined, 'a serving broker belongs to a cluster');
+    invariant(
+      directory.identity !== undefined,
+      'a broker must join a cluster before it serves requests',
+    );
     const { metadata } = this;
     const image = () => metadata.image;
     const replicas = () => this.#replicaManager;

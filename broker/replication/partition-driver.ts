@@ -493,7 +493,10 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   #append(effect: AppendProduced): void {
     const request = this.#requests.get(effect.token);
     const batch = request?.batch;
-    invariant(request !== undefined && batch !== undefined, 'a request is appended only once');
+    invariant(
+      request !== undefined && batch !== undefined,
+      'a produce request must be appended only once',
+    );
     request.batch = undefined;
     // Only the leader assigns the offset and epoch, whatever the producer sent (rule B2.10).
     stampBatch(batch, 0, effect);

@@ -78,7 +78,7 @@ export class ReplicaRuntime implements ReplicaNode {
       'log-failed',
       isFull
         ? 'The disk is full. The replica is offline until space is freed.'
-        : 'The log failed and the replica is offline. If it does not recover by itself, restart this node to repair it.',
+        : 'A partition log failed and its replica is offline. If it does not recover by itself, restart this node to repair it.',
       isFull ? fields : { ...fields, error: cause },
     );
   }

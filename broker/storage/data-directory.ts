@@ -78,9 +78,13 @@ export class DataDirectory {
     if ((await fs.stat(path)) === undefined) await fs.makeDirectory(path);
     const lock = await fs.lock(`${path}/lock`);
     if (lock === undefined) {
-      throw new HighwaterError('INVALID_CONFIG', `Another process is using ${path}.`, {
-        facts: { path },
-      });
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `Another process is using the data directory ${path}.`,
+        {
+          facts: { path },
+        },
+      );
     }
     try {
       const identity = await readIdentity(fs, path);
@@ -161,7 +165,7 @@ export class DataDirectory {
     if (cluster !== undefined && identity.clusterId !== cluster) {
       throw new HighwaterError(
         'CLUSTER_MISMATCH',
-        `${this.path} belongs to cluster ${identity.clusterId}, not ${cluster}.`,
+        `The data directory ${this.path} belongs to cluster ${identity.clusterId}, not ${cluster}.`,
       );
     }
   }

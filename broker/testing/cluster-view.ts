@@ -39,7 +39,10 @@ export async function partitionInfo(client: Client, ref: PartitionRef): Promise<
   const { partitions } = await client.admin.describeTopic(ref.topic, { timeoutMs: 1_000 });
   const info = partitions.find((candidate) => candidate.partition === ref.partition);
   if (info === undefined)
-    throw new HighwaterError('UNKNOWN_PARTITION', `no partition ${ref.topic}/${ref.partition}`);
+    throw new HighwaterError(
+      'UNKNOWN_PARTITION',
+      `partition ${ref.topic}/${ref.partition} does not exist`,
+    );
   return info;
 }
 

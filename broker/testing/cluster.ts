@@ -286,7 +286,8 @@ export class Cluster implements AsyncDisposable {
 
   #requireNode(id: number): DevNode {
     const node = this.#layout.nodes.find((entry) => entry.id === id);
-    if (node === undefined) throw new HighwaterError('UNKNOWN_BROKER', `there is no node ${id}`);
+    if (node === undefined)
+      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
     return node;
   }
 }

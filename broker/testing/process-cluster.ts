@@ -123,7 +123,8 @@ export class ProcessCluster {
 
   node(id: number): ProcessNode {
     const node = this.nodes[id - 1];
-    if (node === undefined) throw new HighwaterError('UNKNOWN_BROKER', `there is no node ${id}`);
+    if (node === undefined)
+      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
     return node;
   }
 

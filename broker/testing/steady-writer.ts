@@ -63,7 +63,11 @@ export class SteadyWriter {
     const goal = this.#acknowledged + count;
     const deadline = performance.now() + timeoutMs;
     while (this.#acknowledged < goal) {
-      if (this.#isStopped) throw new HighwaterError('CLOSED', 'the writer was stopped');
+      if (this.#isStopped)
+        throw new HighwaterError(
+          'CLOSED',
+          'the writer was stopped while waiting for acknowledgements',
+        );
       if (performance.now() > deadline)
         throw new HighwaterError(
           'DEADLINE_EXCEEDED',

@@ -94,7 +94,7 @@ export class ReachabilityMonitor {
     const event = {
       kind: 'controller-cut-off',
       subject: `controller ${nodeId}`,
-      reason: `needed brokers can reach controller ${standby} but not this controller; transferring quorum leadership`,
+      reason: `some brokers can reach controller ${standby} but not this controller; transferring quorum leadership`,
       evidence: { brokers: gained.join(','), successor: standby },
     } as const;
     journal.add([event], machine.image.revision);

@@ -57,7 +57,7 @@ export class StateMachineDriver {
     if (last === undefined) return;
     invariant(
       entries[0]?.index === this.#appliedIndex + 1,
-      'entries must be applied in order, exactly once',
+      'Raft entries must be applied in order, exactly once',
     );
     this.#machine.apply(entries);
     this.#appliedIndex = last.index;

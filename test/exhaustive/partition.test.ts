@@ -50,7 +50,7 @@ describe('exhaustive search of the replication core', () => {
     60_000,
   );
 
-  it('finds a four-step violation if the high watermark ignores the maximal ISR', async () => {
+  it('finds a four-step violation if the high watermark ignores pending ISR additions', async () => {
     const { violation } = await exploreMutant('replication/ignore-maximal-isr', loosePair);
     expect(violation?.path).toEqual(['fence 2', 'metadata 1', 'produce 1', 'flush 1']);
   });

@@ -15,7 +15,7 @@ describe.each(['all', 'semi-sync'] as const)(
       },
     );
 
-    it('lose a record if a shortened log keeps its verified epoch', () => {
+    it('lose a record if a shortened log still claims the leader epoch it last matched', () => {
       expect(searchTailLoss({ ...options, checksVerifiedEnd: false }).violation).toMatch(/^S1/);
     });
   },

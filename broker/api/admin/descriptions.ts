@@ -149,7 +149,7 @@ export async function describeTopic(
       topic: name,
       partition: partitionNumber(0),
     });
-    invariant(found.kind === 'failed', 'every hosted partition is in the metadata');
+    invariant(found.kind === 'failed', 'every hosted partition must be in the metadata');
     throw failureToError(found.failure);
   }
   const { topicId, config } = topic;

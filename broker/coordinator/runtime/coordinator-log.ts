@@ -87,7 +87,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void {
     if (!this.isLeader) return done('NOT_LEADER');
     const header = readBatchHeader(batch, 0);
-    invariant(header.kind === 'batch', 'a sealed batch has a valid header');
+    invariant(header.kind === 'batch', 'a coordinator batch must have a valid header');
     const deadlineMs = this.#clock.now() + appendTimeoutMs;
     const options = { acks: 'all', deadlineMs, expectedOffset: undefined } as const;
     this.#replica.produce(batch, header, options, (result) => {

@@ -284,7 +284,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         const fields = { topic: this.#definition.topic.name, partition: replica.partition, epoch };
         logger.info(
           'coordinator-loaded',
-          'Loaded the partition and became its coordinator.',
+          'This broker loaded a coordinator partition and is now its coordinator.',
           fields,
         );
       },

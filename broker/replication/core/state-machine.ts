@@ -55,7 +55,10 @@ export interface PartitionStart {
 
 /** Creates a replica that has applied no metadata yet. */
 export function createPartition(start: PartitionStart): PartitionState {
-  invariant(start.logStart <= start.logEnd, 'a log starts at or before its end');
+  invariant(
+    start.logStart <= start.logEnd,
+    'the log start offset must not exceed the log end offset',
+  );
   const watermark = Math.max(start.logStart, Math.min(start.watermark, start.logEnd));
   return {
     self: start.self,

@@ -225,7 +225,8 @@ export class ProcessControl implements ClusterControl {
 
   #node(id: number): ProcessNode {
     const node = this.#nodes.find((candidate) => candidate.id === id);
-    if (node === undefined) throw new HighwaterError('UNKNOWN_BROKER', `there is no node ${id}`);
+    if (node === undefined)
+      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
     return node;
   }
 }

@@ -68,7 +68,11 @@ function readLayout(path: string, directory: string, count: number | undefined):
   try {
     saved = JSON.parse(readFileSync(path, 'utf8'));
   } catch (cause) {
-    throw new HighwaterError('INVALID_CONFIG', `${path} cannot be read`, { cause });
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `the development cluster file ${path} cannot be read`,
+      { cause },
+    );
   }
   if (!isSavedLayout(saved))
     throw new HighwaterError('INVALID_CONFIG', `${path} does not describe a development cluster`);

@@ -7,7 +7,7 @@ import type { Wire, WireHandlers, WireNetwork } from '../../../proto/link/wire.t
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { InputGate } from './input-gate.ts';
 
-const isolatedDetail = 'this node is isolated';
+const isolatedDetail = 'this node is isolated by an injected network fault';
 
 export class GatedNetwork implements WireNetwork {
   readonly #network: WireNetwork;

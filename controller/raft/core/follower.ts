@@ -104,7 +104,7 @@ function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): void {
 /** Truncating a configuration entry restores the previous configuration (rule B4.7). */
 function truncate(ctx: StepContext, from: LogIndex): void {
   const { log, commitIndex, configurations, flushedIndex } = ctx.state;
-  invariant(from > commitIndex, 'committed entries must not be truncated');
+  invariant(from > commitIndex, 'committed Raft entries must not be truncated');
   emitEvent(ctx, { event: 'quorum-log-truncated', from, to: log.lastIndex });
   patch(ctx, {
     log: log.truncateFrom(from),

@@ -210,7 +210,7 @@ function sendAppend(
   const term = batch.after === 0 ? makeTerm(0) : log.termAt(batch.after);
   invariant(
     role !== undefined && term !== undefined,
-    'only a leader sends entries, and only uncompacted ones',
+    'only a Raft leader may send entries, and only uncompacted ones',
   );
   sendBeforeFlush(ctx, id, {
     kind: 'append-request',

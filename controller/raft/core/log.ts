@@ -95,7 +95,7 @@ export class LogView {
 
   /** Returns the entries from `from` to `to`, both inclusive. */
   between(from: LogIndex, to: LogIndex): readonly LogEntry[] {
-    invariant(from > this.base.index, 'compacted entries must not be read');
+    invariant(from > this.base.index, 'compacted Raft entries must not be read');
     const start = from - this.base.index - 1;
     return this.#entries.slice(start, Math.min(to - this.base.index, this.#count));
   }
@@ -136,7 +136,7 @@ export class LogView {
     for (const entry of added) {
       invariant(
         entry.index === this.base.index + entries.length + 1,
-        'log indexes must be contiguous',
+        'Raft log indexes must be contiguous',
       );
       invariant(entry.term >= term, 'terms must not decrease along the log');
       term = entry.term;
@@ -148,7 +148,7 @@ export class LogView {
 
   /** Drops the entry at `from` and all later ones. */
   truncateFrom(from: LogIndex): LogView {
-    invariant(from > this.base.index, 'compacted entries must not be truncated');
+    invariant(from > this.base.index, 'compacted Raft entries must not be truncated');
     return this.#rebuild(this.base, this.#entries.slice(0, from - this.base.index - 1));
   }
 

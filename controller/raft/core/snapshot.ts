@@ -132,7 +132,7 @@ export function onSnapshotChunk(ctx: StepContext, message: Envelope, chunk: Snap
     rejectSnapshot(
       ctx,
       head,
-      `the snapshot has ${head.bytes} bytes; the limit is ${timing.maxSnapshotBytes}`,
+      `the metadata snapshot has ${head.bytes} bytes; the limit is ${timing.maxSnapshotBytes}`,
     );
     return;
   }

@@ -34,20 +34,23 @@ export function leaderState(ctx: StepContext): LeaderRole | undefined {
 
 export function patchLeader(ctx: StepContext, change: Partial<LeaderRole>): void {
   const role = leaderState(ctx);
-  invariant(role !== undefined, 'only a leader has leader state');
+  invariant(role !== undefined, 'leader state must be read only on the Raft leader');
   patch(ctx, { role: { ...role, ...change } });
 }
 
 export function setProgress(ctx: StepContext, id: VoterId, progress: Progress): void {
   const role = leaderState(ctx);
-  invariant(role !== undefined, 'only a leader tracks follower progress');
+  invariant(role !== undefined, 'follower progress must be read only on the Raft leader');
   patchLeader(ctx, { progress: new Map(role.progress).set(id, progress) });
 }
 
 /** Returns the configuration in effect: the latest one, committed or not (rule B4.7). */
 export function latestConfiguration(state: RaftState): Configuration {
   const latest = state.configurations.at(-1);
-  invariant(latest !== undefined, 'a member must have a configuration, even if it is empty');
+  invariant(
+    latest !== undefined,
+    'a Raft node must have a voter configuration, even if it is empty',
+  );
   return latest;
 }
 

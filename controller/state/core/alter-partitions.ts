@@ -113,7 +113,10 @@ export function decideAlterPartitions(
   return decided(results, records, events);
 }
 
-const duplicateProposal = rejected('OUTCOME_UNKNOWN', 'the request lists the partition twice');
+const duplicateProposal = rejected(
+  'OUTCOME_UNKNOWN',
+  'the ISR change request lists the same partition twice',
+);
 
 function toResult(
   image: MetadataImage,

@@ -261,7 +261,7 @@ function validateTarget(
     return reject(`replica list ${target.join(',')} contains a broker twice`);
   const max = Math.floor(limits.maxReplicationFactor / 2);
   if (target.length > max)
-    return reject(`the target has ${target.length} replicas; expected 1 to ${max}`);
+    return reject(`the new assignment has ${target.length} replicas; expected 1 to ${max}`);
   for (const node of target) {
     const broker = image.brokers.get(node);
     if (broker === undefined) return reject(`broker ${node} is not registered`, { nodeId: node });
@@ -272,7 +272,7 @@ function validateTarget(
   const min = minReplicaCount(topic);
   if (target.length < min)
     return reject(
-      `the target has ${target.length} replicas, but min.insync.replicas or semi.sync.replicas requires ${min}`,
+      `the new assignment has ${target.length} replicas, but min.insync.replicas or semi.sync.replicas requires ${min}`,
     );
   const all = union(target, partition.replicas).length;
   if (all > limits.maxReplicationFactor)

@@ -109,7 +109,7 @@ function options(headers: RpcHeaders) {
   return { deadlineMs: 1_000, headers };
 }
 
-describe('authorization', () => {
+describe('API authorization', () => {
   it.each(calls)(
     'denies %s to a principal that has only the other roles',
     async (_, wrongRole, send) => {
@@ -129,7 +129,7 @@ describe('authorization', () => {
   );
 });
 
-describe('description queue', () => {
+describe('concurrent describe requests', () => {
   const limit = { deadlineMs: 1_000 };
 
   async function stalledGroup() {
@@ -157,7 +157,7 @@ describe('description queue', () => {
     // One disk read per follower.
     ['topic', stalledTopic, 2],
   ])(
-    'describes a %s at most twice concurrently and skips cancelled requests (F29)',
+    'runs at most two %s descriptions at once, skipping cancelled requests',
     async (_, served, each) => {
       const { rpc, stalled, send } = await served();
       await rpc.time.complete(Promise.allSettled(Array.from({ length: 20 }, () => send())), 2_000);

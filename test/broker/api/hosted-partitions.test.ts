@@ -10,8 +10,8 @@ import { offset } from '../../../proto/model/offset.ts';
 import type { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { apiFixture, singlePartition } from './api-fixture.ts';
 
-describe('hostedPartitions', () => {
-  it('truncates an oversized topic name in the error message (F32)', () => {
+describe('partition lookup', () => {
+  it('truncates an oversized topic name in the error message', () => {
     const partitions = hostedPartitions(
       nodeId(1),
       () => emptyImage,

@@ -75,7 +75,7 @@ async function fetchNode() {
   return { work, reads, write, channels: await connectClients(rpc) };
 }
 
-describe('many waiting requests that become ready at once (rule F29)', () => {
+describe('many waiting requests that become ready at once', () => {
   it('GetMetadata spreads responses that await one revision over event-loop ticks', async () => {
     const { work, seen, next, change, channels } = await metadataNode();
     const request = { topics: [], minRevision: next.revision, linearizable: false };

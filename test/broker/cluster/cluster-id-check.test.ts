@@ -38,7 +38,7 @@ async function setUp() {
 }
 
 describe('ClusterIdCheck', () => {
-  it('reports a mismatch, and logs it once, when a majority is in another cluster', async () => {
+  it('reports a cluster ID mismatch when most voters belong to another cluster', async () => {
     const { check, lines, start } = await setUp();
     await start([2], otherCluster);
     expect(check.mismatch).toBeUndefined();
@@ -60,7 +60,7 @@ describe('ClusterIdCheck', () => {
     expect(check.mismatch).toBeUndefined();
   });
 
-  it('probes unformatted voters again', async () => {
+  it('asks voters again if they had no cluster ID yet', async () => {
     const { check, start, stop } = await setUp();
     await stop(await start([2, 3], { identity: { clusterId: noCluster } }));
     await start([2, 3], otherCluster);

@@ -25,7 +25,7 @@ function setup() {
 }
 
 describe('ClusterTime', () => {
-  it('caps the local clock at the latest peer clock', () => {
+  it('never runs ahead of the most advanced peer clock', () => {
     const { observe, heldBackMs } = setup();
     expect(heldBackMs()).toBe(0);
     observe(2, -2 * hourMs);
@@ -46,7 +46,7 @@ describe('ClusterTime', () => {
     expect(heldBackMs()).toBe(hourMs);
   });
 
-  it('drops the sample of a fast clock whose node went down', async () => {
+  it("stops using a peer's fast clock once that peer is down", async () => {
     const { time, clock, observe, heldBackMs } = setup();
     observe(2, 2 * hourMs);
     await time.advance(hourMs);

@@ -24,7 +24,7 @@ function errorAfter(...failures: HighwaterError[]): Promise<unknown> {
   );
 }
 
-describe('ControllerClient.change', () => {
+describe('metadata changes forwarded to the controller', () => {
   it('reports maybe-written when an attempt was lost and no controller is reachable afterwards', async () => {
     expect(await errorAfter(lost, unreachable)).toMatchObject({ outcome: 'maybe-written' });
     expect(await errorAfter(unreachable)).toMatchObject({ outcome: 'not-written' });

@@ -71,7 +71,7 @@ describe('MembershipDriver', () => {
     links.close();
   });
 
-  it('revokes a lease from all replicas if it expires while they are being notified', async () => {
+  it('revokes the broker lease from all replicas if it expires while being announced to them', async () => {
     const { world: storage, manager, lease } = await createManager();
     const led = [0, 1, 2].map((at) => state([2], { partition: partitionNumber(at) }));
     await storage.run(manager.start(after(clusterOf(1, 2, 3), topicWith(...led))));

@@ -10,10 +10,10 @@ import { fourBrokers } from '../../controller/state/decision-world.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { after, clusterOf, uuid } from '../../proto/metadata/metadata-builders.ts';
 
-describe('Registration', () => {
+describe('broker registration', () => {
   // After a power loss, any number of logs written with flush=os may have lost records.
   it.each([limits.maxRepeatedElements + 1, limits.maxTopicPartitions])(
-    'fits a request with %i damaged logs in one message, and the last log still becomes suspect',
+    'reports %i damaged logs within the message size limit without missing the last',
     (count) => {
       const world = fourBrokers();
       const damaged = Array.from({ length: count }, (_, at) => ({
@@ -40,7 +40,7 @@ describe('Registration', () => {
     },
   );
 
-  it('logs the removal of the broker once, ignoring images from before it registered', () => {
+  it('logs the removal of the broker once, ignoring metadata images from before it registered', () => {
     const lines: LogLine[] = [];
     const registration = new Registration({
       nodeId: nodeId(2),

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Claims, formatValue } from '../../../broker/demo/claims.ts';
 
-describe('Claims', () => {
+describe('checks in a demo lesson', () => {
   it('passes only if there is at least one claim and all hold', () => {
     const claims = new Claims();
     expect(claims.hold).toBe(false);

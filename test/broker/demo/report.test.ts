@@ -21,7 +21,7 @@ function page(): string {
   return reportPage({ ...outcome, claims: claims.all, recording });
 }
 
-describe('reportPage', () => {
+describe('demo HTML report', () => {
   it('contains no external references or scripts', () => {
     const html = page();
     expect(html).not.toMatch(/https?:\/\/|<link|<script|@import|url\(/);

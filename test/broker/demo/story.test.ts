@@ -17,7 +17,7 @@ function createStory(width: number, hasColour: boolean): { story: Story; lines: 
   return { story: new Story(recording, (line) => lines.push(line), { width, hasColour }), lines };
 }
 
-describe('Story', () => {
+describe('demo terminal output', () => {
   it('uses no colour without a terminal, with NO_COLOR, or with TERM=dumb', () => {
     expect(detectStyle(outputOf(), {})).toEqual({ width: 100, hasColour: false });
     expect(detectStyle(outputOf(80), {})).toEqual({ width: 80, hasColour: true });
@@ -66,7 +66,7 @@ describe('Story', () => {
     expect(lines.join('\n')).toContain('1 (expected 0)');
   });
 
-  it('prints the takeaway only if all claims hold', () => {
+  it("prints the lesson's conclusion only if all its checks pass", () => {
     const { story, lines } = createStory(80, false);
     const claims = new Claims();
     claims.equals('lost', 0, 0);

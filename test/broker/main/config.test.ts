@@ -36,7 +36,7 @@ describe('loadConfig', () => {
     expect(settings.nodeId).toBe(3);
   });
 
-  it('requires advertised addresses for a broker that resolve on a wildcard address', () => {
+  it('requires advertised addresses when a broker binds to a wildcard address', () => {
     const wildcard = { HIGHWATER_LISTEN: '0.0.0.0:9092', HIGHWATER_PEER_LISTEN: '[::]:9093' };
     expect(() => load(wildcard)).toThrow(/advertised-listen: .*\n.*advertised-peer-listen: /);
     const advertised = {

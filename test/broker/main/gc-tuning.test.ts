@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { bundleProgram } from '../../support/bundle-program.ts';
 
 describe('tuneGarbageCollector', () => {
-  it('collects 1 GB of batches in a small young generation with few full marks', async () => {
+  it('keeps full collections rare while 1 GB of batches is allocated', async () => {
     const source = fileURLToPath(new URL('gc-workload-process.ts', import.meta.url));
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [
       await bundleProgram(source),

@@ -40,7 +40,7 @@ async function run(command: Command, ...args: readonly string[]) {
 }
 
 describe('highwater log', () => {
-  it('dump prints one line per record, escapes control characters and validates arguments', async () => {
+  it('dump prints each record on one line, with control characters escaped', async () => {
     const { data, log } = await stoppedWithRecords();
     const { code, output } = await run(logDumpCommand, log, '--records', '--data', data);
     expect(output).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);

@@ -10,9 +10,7 @@ import { builtCommand } from '../../support/built-command.ts';
 import { singleNodeConfig } from './single-node.ts';
 
 describe('createNodeMachine', () => {
-  it('times out a meta store commit after twice disk-stall-ms (B5.9)', async ({
-    onTestFinished,
-  }) => {
+  it('times out a meta store commit after twice disk-stall-ms', async ({ onTestFinished }) => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     // Fire every timer before the disk can respond.

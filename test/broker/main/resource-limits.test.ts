@@ -5,7 +5,7 @@ import { limits } from '../../../proto/model/limits.ts';
 const procLimits = (files: number): string =>
   `Max open files            ${files}    ${files}    files\n`;
 
-describe('shareOpenFiles', () => {
+describe('file descriptor budget', () => {
   it.each([256, 1_024, 4_096, 16_384, 1_048_576])(
     'leaves an eighth of %i file descriptors unused',
     (files) => {

@@ -24,7 +24,7 @@ import { committed, nodes } from './core/builders.ts';
 import { openFollowers, report } from './support/leader-fixture.ts';
 import { startReplica } from './support/replica-fixture.ts';
 
-describe('ControllerChannel retries', () => {
+describe('retries of replica requests to the controller', () => {
   /** Overrides for an accepting response, or `throws` to fail the request. */
   type Reply = Partial<ProposalAnswer> | 'throws';
 
@@ -117,16 +117,19 @@ describe('ControllerChannel retries', () => {
     expect(received).toEqual([]);
   });
 
-  it.each(inconclusive)('treats the outcome of a proposal as unknown after %j', async (reply) => {
-    const { driver, advanceOneSecond } = await leaderWithController([reply]);
-    report(driver, 3, 0);
-    await advanceOneSecond();
-    expect(driver.state.role).toMatchObject({
-      pending: { outcome: 'unknown', maximalIsr: [1, 2, 3] },
-    });
-  });
+  it.each(inconclusive)(
+    'treats the outcome of an ISR change request as unknown after %j',
+    async (reply) => {
+      const { driver, advanceOneSecond } = await leaderWithController([reply]);
+      report(driver, 3, 0);
+      await advanceOneSecond();
+      expect(driver.state.role).toMatchObject({
+        pending: { outcome: 'unknown', maximalIsr: [1, 2, 3] },
+      });
+    },
+  );
 
-  it('holds a proposal until there is an active controller', async () => {
+  it('holds an ISR change request until there is an active controller', async () => {
     const { driver, setActive, advanceOneSecond } = await leaderWithController([]);
     setActive(false);
     report(driver, 3, 0);
@@ -136,7 +139,7 @@ describe('ControllerChannel retries', () => {
     expect(driver.state.role).toMatchObject({ pending: { outcome: 'unknown' } });
   });
 
-  it('withdraws a rejected proposal', async () => {
+  it('withdraws an ISR change that the controller rejected', async () => {
     const { driver, advanceOneSecond } = await leaderWithController([
       { code: 'INELIGIBLE_REPLICA' },
     ]);
@@ -180,7 +183,7 @@ describe('ControllerChannel with a late response', () => {
     return { net, channel, pending, close };
   }
 
-  it('keeps a proposed follower in the maximal ISR when a proposal of an earlier epoch is rejected', async () => {
+  it('keeps waiting for a follower being added to the ISR when a request from an earlier epoch is rejected', async () => {
     const { net, channel, pending, close } = await slowController();
     const { world, driver } = await startReplica(1, noPeers, {}, channel);
     const streamOf = (id: number, epoch: number) => ({
@@ -292,7 +295,7 @@ describe('ControllerChannel batching', () => {
 });
 
 describe('ControllerChannel election reports', () => {
-  it('does not repeat reports to a controller that has not acknowledged the earlier ones', async () => {
+  it('does not resend log positions to a controller that has not acknowledged the earlier ones', async () => {
     const world = createMemoryWorld();
     const [local, quick, slow] = [await world.node(1), await world.node(2), await world.node(3)];
     const { clock } = world.time;

@@ -20,7 +20,7 @@ import { batch } from '../storage/batches.ts';
 import { created, opened } from './support/election-images.ts';
 import { createManager } from './support/manager-fixture.ts';
 
-describe('FormerReplicas', () => {
+describe('cleanup of removed replicas', () => {
   it('retains no memory for removed replicas', () => {
     const count = 100_000;
     const former = new FormerReplicas(() => undefined);
@@ -143,7 +143,7 @@ describe('a replica reopened after corruption', () => {
     return { world, manager, former, next };
   }
 
-  it('counts an epoch as verified only once it would survive a power loss', async () => {
+  it('reports that its log matches a leader epoch only once that would survive a power loss', async () => {
     const { world, manager, former, next } = await marking(created);
     await world.settle(250);
     former.step({ kind: 'leader-reachable', node: nodeId(1) });
@@ -158,7 +158,7 @@ describe('a replica reopened after corruption', () => {
     expect(world.directory.get(key)?.verifiedEpoch).toBe(1);
   });
 
-  it('does not resume the epoch that the previous replica resigned', async () => {
+  it('does not resume leading an epoch from which it resigned before reopening', async () => {
     const unclean = { leaderEpoch: leaderEpoch(2), uncleanEpoch: leaderEpoch(2) };
     const led = after(clusterOf(1, 2, 3), topicWith(state([2, 3], unclean)));
     const { manager, former, next } = await marking(led);
@@ -200,7 +200,7 @@ describe('a replica reopened after corruption', () => {
 });
 
 describe('a replica reopened after a full disk', () => {
-  it('counts an epoch as verified only once it would survive a power loss', async () => {
+  it('reports that its log matches a leader epoch only once that would survive a power loss', async () => {
     const { world, manager, emitted } = await createManager({ reserveBytes: 0 });
     await world.run(manager.start(created));
     const { capacityBytes } = world.disk;

@@ -74,7 +74,7 @@ describe('followerLags', () => {
   it.each([
     ['the election for a follower that was absent then', 3, hour - 1_000],
     ['its first stream for a follower that was added later', 2, 500],
-  ])('counts from %s', (_, replicasAtFirst, ms) => {
+  ])('measures lag from %s', (_, replicasAtFirst, ms) => {
     const state = replica();
     const first = metadata({ isr: nodes(1, 2) });
     const replicas = first.replicas.slice(0, replicasAtFirst);

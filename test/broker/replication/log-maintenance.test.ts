@@ -95,7 +95,7 @@ describe('LogMaintenance', () => {
     expect(world.log(1).logStartOffset).toBeGreaterThan(5);
   });
 
-  it('logs a full disk once, applies retention to all logs, and logs the recovery', async () => {
+  it('logs once when the disk fills up and again when it has space', async () => {
     const reserveBytes = 1_000_000;
     const world = new LogWorld();
     world.limits = { reserveBytes, scrubBytesPerSecond: 0 };
@@ -126,7 +126,7 @@ describe('LogMaintenance', () => {
     expect(maintenance.space.isOutOfSpace).toBe(false);
   });
 
-  it('logs a full disk without any writes, and only once while space hovers around the limit', async () => {
+  it('logs a full disk only once while free space hovers around the limit', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 0, scrubBytesPerSecond: 0 };
     const { maintenance, lines } = await setup(world);
@@ -207,7 +207,7 @@ describe('LogMaintenance', () => {
   it.each([
     ['a sealed segment', 0, 1],
     ['the active segment', -1, 9],
-  ])('scrubs %s promptly and only once after a read hits corruption', async (_, file, at) => {
+  ])('verifies %s promptly and only once after a read hits corruption', async (_, file, at) => {
     const world = new LogWorld();
     world.limits = { scrubBytesPerSecond: 1, tailCacheBytes: 0 };
     world.config = { ...world.config, segmentBytes: 1_500 };
@@ -225,7 +225,7 @@ describe('LogMaintenance', () => {
     maintenance.stop();
   });
 
-  it('scrubs promptly after a read finds a segment file missing', async () => {
+  it('verifies the log promptly after a read finds a segment file missing', async () => {
     const world = new LogWorld();
     world.limits = { scrubBytesPerSecond: 1, tailCacheBytes: 0 };
     world.config = { ...world.config, segmentBytes: 1_500 };
@@ -247,7 +247,7 @@ describe('LogMaintenance', () => {
     expect(damages).toMatchObject([{ at, reason: 'unexpected end of file' }]);
   });
 
-  it('scrubs promptly after compaction hits corruption, and does not log the compaction as done', async () => {
+  it('verifies the log promptly after compaction hits corruption', async () => {
     const world = new LogWorld();
     world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
     const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1_000 };

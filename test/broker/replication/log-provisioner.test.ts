@@ -51,7 +51,7 @@ describe('LogProvisioner on a full disk', () => {
     return { world, manager, node, image, diskFull, orders };
   }
 
-  it('waits for space to quarantine forgotten logs without blocking deletions', async () => {
+  it('keeps deleting logs while the quarantine of unassigned logs waits for space', async () => {
     const { world, manager, image, diskFull } = await forgetTopicOnFullDisk();
     const topics = (): Set<string> =>
       new Set(Array.from(world.directory.keys(), (key) => key.topicId));
@@ -64,7 +64,7 @@ describe('LogProvisioner on a full disk', () => {
     manager.stop();
   });
 
-  it('keeps both the quarantined log and its replacement when the topic comes and goes meanwhile', async () => {
+  it('keeps both the old and the new log when a topic disappears and reappears during a quarantine', async () => {
     const { world, manager, image, diskFull, orders } = await forgetTopicOnFullDisk();
     await world.settle();
     const back = after(image, orders);
@@ -127,7 +127,7 @@ describe('LogProvisioner starting on a full disk', () => {
     },
   );
 
-  it('delays only the replica blocked by a stray directory, which then resigns its old epoch', async () => {
+  it('delays only the replica whose path is occupied by an unknown directory', async () => {
     const world = new LogWorld();
     await world.disk.mount().makeDirectory(`/data/logs/${logName(first)}`);
     const { manager, resigned } = await createManager({}, world);
@@ -148,7 +148,7 @@ describe('LogProvisioner starting on a full disk', () => {
 
 describe('LogProvisioner at shutdown', () => {
   it.each([0, 500])(
-    'stops cleanly %i ms into quarantining forgotten logs, and leaves the rest for the next start',
+    'stops cleanly %i ms into quarantining unassigned logs, and leaves the rest for the next start',
     async (afterMs) => {
       const { world, manager, node } = await createManager();
       const failures: unknown[] = [];

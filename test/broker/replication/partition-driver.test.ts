@@ -17,7 +17,7 @@ import { startManagedLeader } from './support/manager-fixture.ts';
 import { startReplica } from './support/replica-fixture.ts';
 import { type SendFrame, scriptedLeader } from './support/scripted-leader.ts';
 
-describe('PartitionDriver during a truncation', () => {
+describe('a replica during a truncation', () => {
   /** Produces an idempotent batch with the given sequence number. */
   function produceTo(driver: PartitionDriver, baseSequence: number): ProduceResult[] {
     const results: ProduceResult[] = [];
@@ -142,8 +142,8 @@ describe('PartitionDriver during a truncation', () => {
   });
 });
 
-describe('PartitionDriver with a read beyond the log end', () => {
-  it('wakes a waiting reader with OFFSET_OUT_OF_RANGE when the lease returns', async () => {
+describe('a replica with a read beyond the log end', () => {
+  it('wakes a waiting reader with OFFSET_OUT_OF_RANGE when the broker lease returns', async () => {
     const { driver, commit } = await startLeader();
     await commit();
     const beyond = { offset: offset(5), position: undefined, token: undefined };
@@ -180,7 +180,7 @@ describe('PartitionDriver with a read beyond the log end', () => {
   });
 });
 
-describe('PartitionDriver following an uncleanly elected leader', () => {
+describe('a replica following an uncleanly elected leader', () => {
   const unclean = {
     leaderEpoch: leaderEpoch(2),
     partitionEpoch: partitionEpoch(2),
@@ -265,7 +265,7 @@ describe('PartitionDriver following an uncleanly elected leader', () => {
   });
 });
 
-describe('PartitionDriver with a compacted log after an unclean election', () => {
+describe('a replica with a compacted log after an unclean election', () => {
   const whole = ['a', 'b', 'c', 'd'].map((key, baseOffset) =>
     keyedBatch({ baseOffset, epoch: 1 }, [{ key, value: 'v' }]),
   );

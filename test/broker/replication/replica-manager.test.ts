@@ -79,7 +79,7 @@ describe('ReplicaManager', () => {
     manager.stop();
   });
 
-  it('gives a replica that was reassigned away and back a higher stream number', async () => {
+  it('does not reuse replication stream IDs when a replica is reassigned away and back', async () => {
     const { world, manager } = await createManager();
     const empty = clusterOf(1, 2, 3);
     const created = after(empty, topicWith(state([1, 2])));
@@ -147,7 +147,7 @@ describe('ReplicaManager', () => {
     manager.stop();
   });
 
-  it('checks the lease before processing a write that was queued during a stall', async () => {
+  it('checks the broker lease before processing a write that was queued during a stall', async () => {
     const { world, manager, lease } = await createManager();
     const empty = clusterOf(1, 2, 3);
     await world.run(manager.start(empty));
@@ -188,7 +188,7 @@ describe('ReplicaManager', () => {
     manager.stop();
   });
 
-  it('keeps a repaired replica suspect until it rejoins the ISR', async () => {
+  it('keeps a repaired replica marked as possibly missing data until it rejoins the ISR', async () => {
     const { world, manager, created } = await waitingForRepair();
     const leaderless = after(created, electionRecord('roundOpened', [2, 2]));
     const elected = after(leaderless, electionRecord('partitionElected', [2, 3], 1));
@@ -237,7 +237,7 @@ describe('ReplicaManager', () => {
     manager.stop();
   });
 
-  it('quarantines the log of a topic that a recovered quorum has forgotten', async () => {
+  it('quarantines the log of a topic lost from the metadata in a quorum recovery', async () => {
     const { world, manager } = await createManager();
     const known = clusterOf(1, 2, 3);
     const created = after(known, topicWith(state([1, 2])));
@@ -256,7 +256,7 @@ describe('ReplicaManager', () => {
     manager.stop();
   });
 
-  it('quarantines the log of a forgotten partition whose topic is still known', async () => {
+  it("quarantines the log of a partition that is missing from its topic's metadata", async () => {
     const { world, manager } = await createManager();
     const known = after(clusterOf(1, 2, 3), topicWith(state([2])));
     const key = { topicId: theTopic, partition: partitionNumber(1) };

@@ -20,8 +20,8 @@ import { LogWorld } from '../storage/log-world.ts';
 import { created, electedWith, opened } from './support/election-images.ts';
 import { createManager } from './support/manager-fixture.ts';
 
-describe('ReplicaRepair', () => {
-  it('truncates again when more corruption is found during a refill', async () => {
+describe('repair of a corrupt replica', () => {
+  it('truncates again when more corruption is found during re-replication', async () => {
     const world = new LogWorld();
     await world.start();
     const log = await world.create();
@@ -82,7 +82,7 @@ describe('ReplicaRepair', () => {
     expect([log.logStartOffset, log.highWatermark, log.logEndOffset]).toEqual([4, 4, 4]);
   });
 
-  it('forgets the refill of a removed replica, so that its successor is repaired', async () => {
+  it('repairs a recreated replica although the old one was removed in mid-repair', async () => {
     const { world, manager } = await createManager();
     const compacted = (partition: PartitionState) =>
       record('topicCreated', {
@@ -199,7 +199,7 @@ describe('delayed repair of a shortened log', () => {
     return { world, manager, expectBack };
   }
 
-  it('refills the replica once the partition has a leader again', async () => {
+  it('re-replicates the missing records once the partition has a leader again', async () => {
     const { world, manager, expectBack } = await stopped();
     manager.apply(opened);
     await world.settle(10_000);
@@ -207,7 +207,7 @@ describe('delayed repair of a shortened log', () => {
     await expectBack();
   });
 
-  it('refills the replica if the leader was lost during the scrub', async () => {
+  it('re-replicates the missing records if the leader was lost during the corruption scan', async () => {
     const { world, manager, expectBack } = await stopped();
     world.disk.latency = ({ kind }) => {
       if (kind === 'list') manager.apply(opened);
@@ -219,7 +219,7 @@ describe('delayed repair of a shortened log', () => {
     await expectBack();
   });
 
-  it('refills the replica if the first scrub failed', async () => {
+  it('re-replicates the missing records if the first corruption scan failed', async () => {
     const { world, manager, expectBack } = await stopped();
     manager.apply(elected);
     world.disk.faults.add(onOperation('list'), failWith('EMFILE'));

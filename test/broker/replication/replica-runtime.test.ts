@@ -9,7 +9,7 @@ import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { createManager } from './support/manager-fixture.ts';
 
 describe('ReplicaRuntime ticks', () => {
-  it('ticks less often when ticking all replicas is slow', async () => {
+  it('runs the periodic replica timer less often when a pass over all replicas is slow', async () => {
     const { world, manager, node, lease } = await createManager();
     const partitions = Array.from({ length: 20 }, (_, at) =>
       state([2, 1, 3], { partition: partitionNumber(at) }),
@@ -63,7 +63,7 @@ describe('ReplicaRuntime event logging', () => {
     return { runtime, emit };
   }
 
-  it('logs ten lines and a summary for an event on thousands of replicas, and the rest at debug', async () => {
+  it('summarizes an event that occurs on thousands of replicas after ten log lines', async () => {
     const time = new VirtualTime();
     const lines: string[] = [];
     let details = 0;

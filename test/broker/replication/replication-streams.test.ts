@@ -26,7 +26,7 @@ function flakyLeader(nowMs: () => number) {
 }
 
 describe('ReplicationStreams', () => {
-  it('resets the backoff whenever the leader accepts an open request', async () => {
+  it('resets the reconnect backoff whenever the leader accepts a replication request', async () => {
     const time = new VirtualTime();
     const { endpoint, openedAt } = flakyLeader(() => time.now());
     const streams = new ReplicationStreams({

@@ -29,7 +29,7 @@ function setUp(clientAuth: 'none' | 'required', tokens: string) {
 }
 
 describe('createAuthorizer', () => {
-  it('warns about cert: entries, and does not suggest a certificate, when client auth is off', () => {
+  it('warns that cert: entries have no effect when TLS client authentication is off', () => {
     const certificate = 'cert:CN=anna anna admin';
     const none = setUp('none', certificate);
     expect(none.events).toEqual(['certificate-entries-ignored']);

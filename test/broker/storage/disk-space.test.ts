@@ -47,7 +47,7 @@ function listKeptCopies(world: LogWorld): Promise<string[]> {
   return world.run(world.disk.mount(world.clock).list('/data/kept'));
 }
 
-describe('DiskSpace reserve', () => {
+describe('reserved free disk space', () => {
   it('rejects an append that would use the reserve', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 10_000 };
@@ -115,7 +115,7 @@ describe('DiskSpace reserve', () => {
     expect(await world.run(compacting)).toMatchObject({ kind: 'done', recordsDropped: 1 });
   });
 
-  it('is at most half used by copies from concurrent truncations', async () => {
+  it('is at most half used by backups of records from concurrent truncations', async () => {
     const { world, appendToEach } = await createLogs(3);
     appendToEach(45_000);
     await world.settle();
@@ -159,7 +159,7 @@ describe('DiskSpace reserve', () => {
   });
 });
 
-describe('copying data to kept/ on a nearly full disk', () => {
+describe('backing up truncated or corrupt data on a nearly full disk', () => {
   it('fails recovery with DISK_FULL, leaving no partial copy, until there is space', async () => {
     const world = await almostFull();
     world.kill();
@@ -191,7 +191,7 @@ describe('copying data to kept/ on a nearly full disk', () => {
     expect(world.log().logEndOffset).toBe(10);
   });
 
-  it('lets the scrubber report corruption without leaving a partial copy', async () => {
+  it('lets the corruption scan report corruption without leaving a partial copy', async () => {
     const world = await almostFull();
     corruptSecondSegment(world);
     world.disk.capacityBytes = world.disk.usedBytes + 100;
@@ -202,7 +202,7 @@ describe('copying data to kept/ on a nearly full disk', () => {
     expect(await listKeptCopies(world)).toEqual([]);
   });
 
-  it('does not let the scrubber use the reserve', async () => {
+  it('does not let the corruption scan use the reserve', async () => {
     const world = await almostFull();
     world.kill();
     world.limits = { reserveBytes: 5_000 };

@@ -102,7 +102,7 @@ describe('LogDirectory.quarantine', () => {
   });
 });
 
-describe('LogDirectory.storageStamp', () => {
+describe('the stamp that detects a restored copy of a data directory', () => {
   it('survives a crash', async () => {
     const world = new LogWorld();
     await world.start();
@@ -113,7 +113,7 @@ describe('LogDirectory.storageStamp', () => {
 });
 
 describe('LogDirectory.damagedLogs', () => {
-  it('lists flush=os logs after a power loss until they are used again', async () => {
+  it('lists logs that skip fsync (flush=os) after a power loss, until they are used again', async () => {
     const world = new LogWorld();
     const osFlushConfig: LogConfig = { ...world.config, flush: 'os' };
     const suspects = (): LogKey[] => world.directory.damagedLogs(true);
@@ -286,7 +286,7 @@ describe('LogDirectory with many logs', () => {
     expect(storedEnds(world)).toEqual(new Set([2]));
   });
 
-  it('makes new log folders durable with a few shared syncs', async () => {
+  it('needs only a few directory fsyncs to make many new log folders durable', async () => {
     const world = await activeLogs(0);
     const flushes = world.disk.faults.add(
       allOf(onOperation('sync-directory'), onPath(/\/logs$/)),
@@ -307,7 +307,7 @@ describe('LogDirectory with many logs', () => {
     expect(storedEnds(world)).toEqual(new Set([1]));
   });
 
-  it('redoes the journal with one write per log', async () => {
+  it('replays the journal with one write per log', async () => {
     const world = await activeLogs(20);
     world.powerLoss(new SeededRandom(1), 'drop');
     const writes = world.disk.faults.add(allOf(onOperation('write'), onPath(/\.log$/)), slowBy(0));
@@ -317,7 +317,7 @@ describe('LogDirectory with many logs', () => {
     expect(storedEnds(world)).toEqual(new Set([20]));
   });
 
-  it('batches the metadata commits that unload idle logs, even if their flushes finish one by one', async () => {
+  it('batches metadata writes when unloading idle logs whose flushes finish one by one', async () => {
     const world = await activeLogs(1);
     world.disk.faults.add(onOperation('sync'), slowBy(1));
     await world.run(world.directory.checkpoint());

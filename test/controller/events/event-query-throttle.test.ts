@@ -3,7 +3,7 @@ import { EventQueryThrottle } from '../../../controller/events/event-query-throt
 import { World } from '../../sim/world.ts';
 
 describe('EventQueryThrottle', () => {
-  it('rejects large pages that would miss their deadline and lets small pages through', async () => {
+  it('rejects large event queries that would miss their deadline while still serving small ones', async () => {
     const { time } = new World(1);
     const throttle = new EventQueryThrottle(time.clock);
     const pages = [

@@ -57,7 +57,7 @@ async function corruptRow(
   await store.commit([{ table, key, value }]);
 }
 
-describe('QuorumStore', () => {
+describe('Raft log store', () => {
   it('loads the persisted state, and reports an unused store as empty', async () => {
     const storage = await populatedStorage();
     const hard = { term: makeTerm(7), vote: voterOf(2).id, damage: undefined };
@@ -128,7 +128,7 @@ describe('QuorumStore', () => {
     expect(installed.entries.map(({ index }) => index)).toEqual([10]);
   });
 
-  it('durably marks a corrupt entry as damage and quarantines the rows', async () => {
+  it('marks the log as damaged and quarantines its data when an entry is corrupt', async () => {
     const storage = await populatedStorage();
     await corruptRow(storage, 'quorum-log', entryKey(3));
     const { loaded, recovery } = await openQuorumStore(await openKeyValues(storage));
@@ -141,7 +141,7 @@ describe('QuorumStore', () => {
     expect(again.loaded.hard.damage).toEqual({ term: 1, lostTo: 5 });
   });
 
-  it('reports damage when the log ends before its recorded bounds', async () => {
+  it('reports damage when the log ends before its recorded last index', async () => {
     const storage = await populatedStorage();
     const keyValues = await openKeyValues(storage);
     await keyValues.commit([{ table: 'quorum-log', key: entryKey(5), value: undefined }]);
@@ -149,7 +149,7 @@ describe('QuorumStore', () => {
     expect([recovery.damagedFrom, loaded.hard.damage?.lostTo]).toEqual([5, 5]);
   });
 
-  it('discards rows beyond the bounds as a torn write', async () => {
+  it('discards entries beyond the recorded last index as a torn write', async () => {
     const storage = await populatedStorage();
     const keyValues = await openKeyValues(storage);
     await keyValues.commit([{ table: 'quorum-log', key: entryKey(6), value: Buffer.from('torn') }]);
@@ -176,7 +176,7 @@ describe('QuorumStore', () => {
     ]);
   });
 
-  it('assumes unlimited loss if the bounds are corrupt, and fails to open if the vote is', async () => {
+  it('treats a corrupt index range as data loss and a corrupt vote as fatal', async () => {
     const storage = await populatedStorage();
     await corruptRow(storage, 'quorum', boundsKey);
     const { loaded } = await openQuorumStore(await openKeyValues(storage));
@@ -210,7 +210,7 @@ describe('QuorumStore with random writes and corruption', () => {
     }
   });
 
-  test('does not truncate below the snapshot when the bounds row is stale', async () => {
+  test('does not truncate below the snapshot when the recorded index range is stale', async () => {
     for (const seed of [28, 410, 624]) await runRandomizedStore(seed);
   });
 });

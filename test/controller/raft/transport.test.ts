@@ -32,7 +32,7 @@ describe('Raft transport', () => {
     await world.close();
   });
 
-  it('drops messages to a peer without credit and reports the loss when credit returns', async () => {
+  it('reports messages dropped by flow control once the peer can receive again', async () => {
     const world = createMemoryWorld();
     const [node, slow] = [await world.node(1), await world.node(2)];
     const accepted = acceptAll(slow, 'raft', { consume: false });

@@ -148,7 +148,7 @@ describe('ClusterMonitor', () => {
     expect(partition()?.leader).toBe(2);
   });
 
-  it('retries a failed commit on the next tick instead of spinning after a grace period', async () => {
+  it('waits for the next tick to retry an election result that failed to commit', async () => {
     const { time, monitor, log, partition } = await electionInGracePeriod();
     const commit = log.propose.bind(log);
     let rejections = 0;

@@ -26,7 +26,7 @@ function heartbeatOf(epoch: number) {
     });
 }
 
-describe('DecisionQueue', () => {
+describe('controller request queue', () => {
   it('returns NOT_CONTROLLER instead of a rejection when leadership cannot be confirmed', async () => {
     const { log } = loneController();
     const known = new DecisionQueue(log).decide(heartbeatOf(7));
@@ -93,7 +93,7 @@ describe('DecisionQueue', () => {
     expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(4);
   });
 
-  it('yields between slow client decisions and lets a heartbeat overtake them (F36)', async () => {
+  it('lets a broker heartbeat overtake a series of slow admin requests', async () => {
     const time = new VirtualTime();
     const order: string[] = [];
     // Virtual time does not advance while code runs, so charge a full time slice per decision.
@@ -110,7 +110,7 @@ describe('DecisionQueue', () => {
     expect(order).toEqual(['client', 'heartbeat', 'client', 'client']);
   });
 
-  it('counts the replay of a client decision towards the time slice (F36)', async () => {
+  it('counts the time spent applying an admin request when deciding to yield to the event loop', async () => {
     const time = new VirtualTime();
     let nowMs = 0;
     const clock = { now: () => nowMs, soon: (callback: () => void) => time.clock.soon(callback) };

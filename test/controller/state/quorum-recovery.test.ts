@@ -78,7 +78,7 @@ describe('quorum recovery', () => {
     expect(after.image.nextProducerId).toBeGreaterThan(before.image.nextProducerId + 1_000_000);
   });
 
-  it('fences all brokers, clears partition leaders and moves each ISR to the ELR', async () => {
+  it('leaves every partition leaderless, with its former ISR as the ELR and all brokers fenced', async () => {
     const store = await survivor();
     await recoverAsSoleVoter(store, voterOf(1));
     const { topics, brokers } = inspectControllerStore(store).image;

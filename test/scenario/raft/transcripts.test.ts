@@ -14,7 +14,7 @@ const mutantNames = raftMutants.map(({ name }) => name);
 /** `REWRITE=1` regenerates the expected output. Review the diff before committing it. */
 const isRewriting = process.env['REWRITE'] === '1';
 
-describe('Raft transcripts', () => {
+describe('scripted Raft scenarios', () => {
   it.each(transcripts)('%s produces the recorded output', (name) => {
     const path = `${folder}/${name}`;
     const transcript = readFileSync(path, 'utf8');
@@ -23,7 +23,7 @@ describe('Raft transcripts', () => {
     expect(actual).toBe(isRewriting ? actual : transcript);
   });
 
-  it.each(mutantNames)('at least one transcript fails with the mutant %s', async (mutant) => {
+  it.each(mutantNames)('at least one scenario detects the injected bug %s', async (mutant) => {
     const patched = await importMutant<typeof Transcript>(
       mutant,
       'test/scenario/raft/transcript.ts',

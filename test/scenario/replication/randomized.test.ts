@@ -24,7 +24,7 @@ const configurations: readonly (readonly [
   ['production controller, isolated leaders', { ...production, isolatesLeaders: true }, runs / 6],
 ];
 
-describe('randomized partition runs', () => {
+describe('randomized replication scenarios', () => {
   it.each(configurations)('keep every invariant: %s', (name, options, count) => {
     let acks = 0;
     let elections = 0;
@@ -42,11 +42,11 @@ describe('randomized partition runs', () => {
     expect(elections).toBeGreaterThan(count / 2);
   });
 
-  it('retry a proposal with the broker epochs of its first attempt (seed 30379)', () => {
+  it('retry an ISR change with the broker epochs of its first attempt (seed 30379)', () => {
     runRandomPartitionTest(30_379, disks);
   });
 
-  it('report a token as lost when an older record has replaced it (seed 200484)', () => {
+  it('report a read-your-writes token as lost when an older record has replaced it (seed 200484)', () => {
     runRandomPartitionTest(200_484, withSessions);
   });
 

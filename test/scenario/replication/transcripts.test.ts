@@ -12,7 +12,7 @@ import { parseTranscript, replay } from './transcript.ts';
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 
-describe.each(files)('replication transcript %s', (name) => {
+describe.each(files)('scripted replication scenario %s', (name) => {
   const path = join(folder, name);
   const text = readFileSync(path, 'utf8');
   const transcript = parseTranscript(text);
@@ -25,7 +25,7 @@ describe.each(files)('replication transcript %s', (name) => {
   });
 
   for (const mutant of transcript.guards) {
-    it(`produces other results with the mutant ${mutant}`, async () => {
+    it(`detects the injected bug ${mutant}`, async () => {
       const patched = await importMutant<typeof Transcript>(
         mutant,
         'test/scenario/replication/transcript.ts',

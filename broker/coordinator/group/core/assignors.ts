@@ -191,7 +191,7 @@ function moveOnePartition(recipient: Assignee, assignees: readonly Assignee[]): 
     const topicId = mostSkewedTopic(donor, recipient);
     if (topicId === undefined) continue;
     const [key] = donor.assigned.get(topicId) ?? [];
-    invariant(key !== undefined, 'an assigned topic has at least one partition');
+    invariant(key !== undefined, 'an assigned topic must have at least one partition');
     removePartition(donor, topicId, key);
     addPartition(recipient, topicId, key);
     return true;

@@ -84,7 +84,7 @@ export function decideHeartbeat(
     const hasMetadata = request.revision >= brokerEpoch;
     const isReady = hasMetadata && !request.diskFailing;
     if (!isReady || request.wantsShutdown) return decided(result(true, request.wantsShutdown));
-    return unfence('caught up with the metadata');
+    return unfence('the broker caught up with the metadata');
   }
   if (request.diskFailing) {
     const reason = 'the broker reported a failing disk';

@@ -179,11 +179,13 @@ function validateRequest(image: MetadataImage, request: Registration): Rejection
   }
   for (const port of [request.port, request.peerPort]) {
     if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-      return rejected('INVALID_REQUEST', `invalid port ${port}; expected 1 to 65535`, { port });
+      return rejected('INVALID_REQUEST', `invalid broker port ${port}; expected 1 to 65535`, {
+        port,
+      });
     }
   }
   if (host === '' || host.length > 255 || peerHost === '' || peerHost.length > 255) {
-    return rejected('INVALID_REQUEST', 'a host name must have 1 to 255 characters', {});
+    return rejected('INVALID_REQUEST', 'a broker host name must have 1 to 255 characters', {});
   }
   return rack.length <= 64
     ? undefined

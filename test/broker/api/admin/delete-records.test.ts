@@ -58,7 +58,7 @@ describe('deleteRecords', () => {
     expect(driver.log.startOffset).toBe(1);
   });
 
-  it('does not report the start offset of a later deletion that followers have not applied', async () => {
+  it('does not report the start offset of a later deletion until followers have applied it', async () => {
     const { world, driver, reply, report } = await startDeletion();
     report(3, 1);
     await world.run(reply);

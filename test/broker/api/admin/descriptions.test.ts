@@ -98,7 +98,7 @@ describe('topic and cluster descriptions', () => {
     );
   });
 
-  it('names the awaited replicas when a reassignment meets min ISR but not the semi-sync count', async () => {
+  it('names the replicas a reassignment waits for when too few are in sync for semi.sync.replicas', async () => {
     const members = nodes(1, 2, 5);
     const sets = {
       isr: members,

@@ -67,8 +67,8 @@ async function subscribe(...requests: Partial<WatchEventsRequest>[]) {
   return stream;
 }
 
-describe('WatchEvents', () => {
-  it('continues after the only controller restarts with an empty journal', async () => {
+describe('WatchEvents stream of cluster events', () => {
+  it('continues after the only controller restarts with an empty event history', async () => {
     record('a', 'b', 'c');
     const stream = await subscribe({});
     Object.assign(active, { journal: new Journal(), term: 2 });
@@ -104,7 +104,7 @@ describe('WatchEvents', () => {
     await rpc.close();
   });
 
-  it.each(['kind', 'subject'])('rejects an oversized %s filter (F32)', async (field) => {
+  it.each(['kind', 'subject'])('rejects an oversized %s filter', async (field) => {
     await subscribe({ [field]: 'x'.repeat(1_025) });
     expect(closedWith).toEqual(['INVALID_REQUEST']);
     await rpc.close();
@@ -117,13 +117,13 @@ describe('WatchEvents', () => {
     await rpc.close();
   });
 
-  it('reports caughtUp once to a follower of an empty journal', async () => {
+  it('reports caughtUp once when there are no events yet', async () => {
     await subscribe({});
     expect([received, caughtUp]).toEqual([[], [true]]);
     await rpc.close();
   });
 
-  it('keeps following when a follow request replaces a one-off request', async () => {
+  it('keeps streaming when a follow=true request replaces a follow=false one', async () => {
     await subscribe({ follow: false }, { follow: true });
     record('a');
     await rpc.time.advance(1_000);
@@ -153,7 +153,7 @@ describe('WatchEvents', () => {
     await rpc.close();
   });
 
-  it('buffers no pages for a client that is not reading, and resumes from the current journal', async () => {
+  it('does not buffer events for a client that has stopped reading', async () => {
     const stream = await subscribe({});
     stream.pause();
     for (let at = 0; at < 20; at++) {

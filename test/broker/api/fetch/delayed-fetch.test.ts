@@ -147,7 +147,7 @@ describe('DelayedFetch', () => {
   );
 });
 
-describe('DelayedFetch on a topic that allows response-sized batches', () => {
+describe('DelayedFetch when one batch can fill a whole response', () => {
   const defaults = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
 
   async function warmLeader() {

@@ -43,7 +43,7 @@ describe('fetch size limits', () => {
     expect(new Set(received).size).toBe(count);
   });
 
-  it('a stream counts in-flight disk reads of stopped partitions until they complete', async () => {
+  it('a fetch stream counts a disk read against its limit even after the partition is stopped', async () => {
     const { channel, startedReads, releaseDisks } = await serveStalledDisks();
     const { received, stop } = readAll(channel);
     expect(await startedReads()).toBe(4);
@@ -87,7 +87,7 @@ describe('fetch size limits', () => {
     ]);
   });
 
-  it('a fetch includes a partition on disk alongside a cached one', async () => {
+  it('a fetch returns both a partition read from disk and one read from the cache', async () => {
     const [busy, cold] = await Promise.all([startLeader(), coldLeader()]);
     await busy.commit();
     const { channel, settle } = await serveFetch([busy, cold]);

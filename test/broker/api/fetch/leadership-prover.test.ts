@@ -28,7 +28,7 @@ import { startLeader } from '../../replication/support/leader-fixture.ts';
 import { topic } from '../../storage/log-world.ts';
 import { FakeMetadata, serveApi, singlePartition } from '../api-fixture.ts';
 
-describe('LeadershipProver', () => {
+describe('leadership check for linearizable reads', () => {
   let time: VirtualTime;
   let source: FakeMetadata;
   let roundTrips: ((committed: Revision | Promise<never>) => void)[];
@@ -90,7 +90,7 @@ describe('LeadershipProver', () => {
     await time.advance(1);
   }
 
-  it('succeeds once the controllers report a committed revision that this broker has', async () => {
+  it('succeeds once the broker has the latest committed metadata revision', async () => {
     await requestProof();
     expect(outcome).toBeUndefined();
     await committed(source.image.revision);
@@ -125,7 +125,7 @@ describe('LeadershipProver', () => {
     expect(outcome).toBe('NOT_LEADER');
   });
 
-  it('does not use a controller round trip that started before the request', async () => {
+  it('does not reuse a controller query that was sent before the read arrived', async () => {
     await requestProof();
     await requestProof();
     expect(roundTrips).toHaveLength(1);

@@ -94,7 +94,7 @@ describe('PartitionReader', () => {
     expect(await codesAt('linearizable')).toEqual(['NOT_LEADER', 'NOT_LEADER']);
   });
 
-  it('reports caught-up once on a stream, then sends new batches as credit allows', async () => {
+  it('streams new batches after reporting once that the reader has caught up', async () => {
     const { channel, settle, target, produce, commit } = await servePartition();
     const results: [number, boolean][] = [];
     const stream = channel.stream(fetchService.fetchStream, {
@@ -202,7 +202,7 @@ describe('PartitionReader after a truncation', () => {
 });
 
 describe('PartitionReader waiting on a follower', () => {
-  it('fails with POSITION_LOST when the new leader lacks the session token, without further writes', async () => {
+  it('fails with POSITION_LOST when an idle new leader lacks the last record the client saw', async () => {
     // Both leaders have one record, from the first epoch.
     const endpoint = scriptedLeader(({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };

@@ -29,7 +29,7 @@ describe('disk read scheduling', () => {
   const defaults = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
   const callOptions = { deadlineMs: 90_000 };
 
-  it('limits concurrent disk reads for a stream with little credit, and still reads every partition', async () => {
+  it('limits concurrent disk reads for a stream with a small flow-control window', async () => {
     const { channel, startedReads, releaseDisks } = await serveStalledDisks();
     const received: TopicId[] = [];
     const onMessage = (response: FetchResponse): void =>
@@ -47,7 +47,7 @@ describe('disk read scheduling', () => {
     expect(new Set(received).size).toBe(count);
   });
 
-  it('limits concurrent disk reads for a one-byte-per-partition fetch, and returns every partition', async () => {
+  it('limits concurrent disk reads for a fetch of one byte per partition', async () => {
     const { channel, startedReads, releaseDisks } = await serveStalledDisks();
     const partitions = reads.map((entry) => ({ ...entry, maxBytes: 1 }));
     const response = channel.unary(fetchService.fetch, { ...defaults, partitions }, callOptions);
@@ -122,7 +122,7 @@ describe('disk read scheduling', () => {
   });
 });
 
-describe('unsent read budget', () => {
+describe('memory limit on fetched but unsent data', () => {
   const batchCount = 12;
   const batchBytes = 400_000;
   const readers = 5;
@@ -217,7 +217,7 @@ describe('unsent read budget', () => {
     expect(topicsWithData(await response)).toHaveLength(partitions.length);
   });
 
-  it('limits the produce requests that a stalled stream retains through small batches', async () => {
+  it('limits the produce request buffers that a stalled fetch stream keeps in memory', async () => {
     const leader = await startLeader();
     const { channel, settle, traffic } = await serveFetch([leader]);
     let end = 0;
@@ -247,7 +247,7 @@ describe('unsent read budget', () => {
     expect(end).toBe(43);
   });
 
-  it('does not let a waiting fetch retain the produce request of each small batch', async () => {
+  it('does not let a waiting fetch keep a whole produce request in memory per small batch', async () => {
     const leader = await startLeader({}, noPeers, { tailCacheBytes: 4_000 });
     await leader.commit();
     const { channel, settle } = await serveFetch([leader]);
@@ -270,7 +270,7 @@ describe('unsent read budget', () => {
     expect((await response).partitions).toMatchObject([{ nextOffset: 101 }]);
   });
 
-  it('counts prefetched batches of streams without credit, and sends them when credit arrives', async () => {
+  it('counts batches prefetched for streams that flow control has paused', async () => {
     const leader = await coldLeader();
     await leader.produce(1, 900_000);
     await leader.commit();

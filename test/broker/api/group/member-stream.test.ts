@@ -60,7 +60,7 @@ function joined(image: MetadataImage = emptyImage) {
   };
 }
 
-describe('MemberStream', () => {
+describe('consumer group member stream', () => {
   it('buffers only the latest assignment while the member is not reading', () => {
     const { sent, session, assign, fill, drain } = joined();
     fill();
@@ -75,7 +75,7 @@ describe('MemberStream', () => {
     expect(sent.slice(2)).toMatchObject([{ kind: 'assignment', generation: 4 }]);
   });
 
-  it('retries an ownership report with each heartbeat until the shard accepts it', () => {
+  it('resubmits the partitions a member owns on each heartbeat until the coordinator accepts them', () => {
     const { owned, session } = joined();
     const beat = (): void => session.onRequest({ kind: 'heartbeat' });
     beat();
@@ -88,7 +88,7 @@ describe('MemberStream', () => {
     expect(owned.reports).toBe(3);
   });
 
-  it('resolves topic names in an ownership report', () => {
+  it('resolves topic names in the list of partitions that a member owns', () => {
     const { session, owned } = joined(imageWithTopics({ a: 2 }));
     const held = {
       topicId: '' as TopicId,

@@ -93,7 +93,7 @@ describe('WatchMetadata', () => {
     ]);
   });
 
-  it('rejects a stream while the topic filters on its connection are too large in total (F31)', async () => {
+  it('rejects a stream while the topic filters on its connection are too large in total', async () => {
     const topics = ['x'.repeat(12e6)];
     const all = [];
     for (let at = 0; at < 6; at++) all.push(await subscribe({ topics }));
@@ -103,7 +103,7 @@ describe('WatchMetadata', () => {
     expect((await subscribe({ topics })).updates).toHaveLength(1);
   });
 
-  it('throttles or cancels streams while their connection has too many unread updates (F31)', async () => {
+  it('throttles or cancels streams while their connection has too many unread updates', async () => {
     const config = new Map<string, string>();
     const partitions = [state([2])];
     const large = Array.from({ length: 5_000 }, (_, at) => {
@@ -244,7 +244,7 @@ describe('WatchMetadata', () => {
     expect(updates.flatMap(({ topics }) => topics)).toHaveLength(31);
   });
 
-  it('bases the next delta on an in-flight update that crossed the request', async () => {
+  it("keeps the client's view correct when it resubscribes while an update is in flight", async () => {
     const { updates, stream } = await subscribe({});
     const clientRevision = source.image.revision;
     stream.pause();

@@ -35,7 +35,7 @@ const waiter = () => ({
   pending: new PendingWrites(new MemoryBudget(), 'client', Infinity),
 });
 
-describe('awaitStored', () => {
+describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   it('does not count replicas outside the committed semi-sync set', async () => {
     const { world, driver } = await startLeader();
     report(driver, 2, 1);
@@ -45,7 +45,7 @@ describe('awaitStored', () => {
     expect(await world.run(reply)).toEqual({ reached: false, storedBy: [1, 2], isrSize: 2 });
   });
 
-  it('reaches semi-sync once the set is committed and its members have stored the records', async () => {
+  it('confirms acks=semi-sync once members of the committed semi-sync set have stored the records', async () => {
     const { world, driver, proposals } = await startLeader();
     report(driver, 3, 1);
     const reply = awaitStored(driver, request, world.clock, waiter());
@@ -66,7 +66,7 @@ describe('awaitStored', () => {
     await expect(world.run(reply)).rejects.toMatchObject({ code: 'SEMI_SYNC_OFF' });
   });
 
-  it('waits for the full timeout and reports not reached when semi-sync is degraded', async () => {
+  it('reports the acks level as not reached only at the timeout when semi-sync is degraded', async () => {
     const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
     const { world, driver } = await startLeader(degrades);
     const reply = awaitStored(driver, request, world.clock, waiter());
@@ -77,7 +77,7 @@ describe('awaitStored', () => {
     expect(world.clock.now()).toBeGreaterThanOrEqual(untilMs);
   });
 
-  it('does not make other writes degrade early by waiting for an offset beyond the log', async () => {
+  it('does not time out other semi-sync writes early when given an offset beyond the log end', async () => {
     const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
     const { world, driver } = await startLeader(degrades);
     const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
@@ -95,7 +95,7 @@ describe('awaitStored', () => {
     expect(results).toEqual([]);
   });
 
-  it('does not start the degrade timer of records that are written later', async () => {
+  it('does not start the semi-sync timeout of records that are written later', async () => {
     const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
     const { world, driver, produce } = await startLeader(degrades);
     const early = { ...request, endOffset: offset(2), timeoutMs: 60_000 };
@@ -110,7 +110,7 @@ describe('awaitStored', () => {
     expect(results).toEqual([]);
   });
 
-  it('does not stop an isolated leader from yielding leadership by waiting beyond the log', async () => {
+  it('does not keep an isolated leader from stepping down when given an offset beyond the log end', async () => {
     const { world, driver, proposals } = await startLeader({ semiSyncOnTimeout: 'degrade' });
     const all = { isr: nodes(1, 2, 3), semiSyncMembers: nodes(1, 2, 3) };
     const facts = { ...all, partitionEpoch: partitionEpoch(2) };
@@ -128,7 +128,7 @@ describe('awaitStored', () => {
     expect(proposals).toMatchObject([{ isr: [{ nodeId: 1 }], offeredTo: 2 }]);
   });
 
-  it('in a later leader epoch, confirms surviving records and fails with LEADERSHIP_LOST for others', async () => {
+  it('confirms only the records that survived a leader change', async () => {
     const { world, driver, produce } = await startLeader();
     const isr = { isr: nodes(1, 3), partitionEpoch: partitionEpoch(2) };
     driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(2), ...isr }) });
@@ -212,7 +212,7 @@ describe('awaitStored', () => {
     await expect(world.run(reply)).rejects.toMatchObject({ code: 'NOT_LEADER' });
   });
 
-  it('fails with NOT_LEADER, not a loss, when the receipt has a newer epoch than the leader', async () => {
+  it('fails with NOT_LEADER when the write has a newer leader epoch than this broker', async () => {
     const { world, driver } = await startLeader();
     const reply = awaitStored(
       driver,
@@ -223,7 +223,7 @@ describe('awaitStored', () => {
     await expect(reply).rejects.toMatchObject({ code: 'NOT_LEADER' });
   });
 
-  it('fails with INVALID_REQUEST, not a loss, when the leader epoch is missing', async () => {
+  it('fails with INVALID_REQUEST when the leader epoch is missing', async () => {
     const { world, driver } = await startLeader();
     const reply = awaitStored(
       driver,

@@ -68,9 +68,9 @@ const senders = {
     void channel.unary(produceService.produce, request, { deadlineMs: 60_000 }),
 };
 
-describe('pending writes', () => {
+describe('produce requests awaiting acknowledgement', () => {
   it.each(['stream', 'call'] as const)(
-    'does not retain the records of a pending %s',
+    'frees the record buffers of a pending %s',
     async (method) => {
       const { driver, settle, request, dial } = await stalledNode();
       const many = request(times(5, { records: times(10_000, { headers: [] }) }));
@@ -82,7 +82,7 @@ describe('pending writes', () => {
     },
   );
 
-  it('does not retain the request of a pending duplicate', async () => {
+  it('frees the request buffer of a pending duplicate', async () => {
     const { driver, settle, sequenced, dial } = await stalledNode();
     const first = sequenced(0);
     const partitions = first.partitions.map((write) => ({ ...write, topic: 'x'.repeat(4e6) }));
@@ -148,7 +148,7 @@ describe('pending writes', () => {
     expect(await sendAndCancel(greedy)).toBe('CANCELLED');
   });
 
-  it('pauses only the connection above its fair share, and resumes it after acknowledgement', async () => {
+  it('pauses only the connection that exceeds its share of the pending-write limit', async () => {
     const { driver, commit, settle, request, dial } = await stalledNode();
     const each = writeLimits.pendingWritesPauseThreshold / 2;
     const received: string[] = [];
@@ -165,7 +165,7 @@ describe('pending writes', () => {
     expect([driver.log.endOffset, received]).toEqual([1 + 4 * each + 50, times(8, 'written')]);
   });
 
-  it('rejects a connection that filled the limit with closed streams, without losing or reordering writes', async () => {
+  it('rejects writes on a connection whose closed streams have used up the pending-write limit', async () => {
     const { driver, commit, settle, request, sequenced, dial } = await stalledNode();
     const greedy = dial('greedy');
     const received: string[] = [];

@@ -138,7 +138,7 @@ describe('produce buffer retention', () => {
     ],
     ['a duplicate', [writeOf(small), writeOf(repeated)], [small, repeated]],
   ])(
-    'does not let each small batch retain a request padded with %s',
+    'does not let a small batch keep a large request in memory when it is padded with %s',
     async (_, partitions, batches) => {
       const send = await createSender();
       expect((await send(20, partitions, batches)).bytes).toBeLessThan(3 * large.length);
@@ -155,7 +155,7 @@ describe('produce buffer retention', () => {
     [10, large],
     [200, small],
   ])(
-    'does not copy %i batches that fill their request, even after a padded request was offset',
+    'does not copy %i batches that make up nearly all of their request buffer',
     async (length, buffer) => {
       const send = await createSender();
       const batches = Array.from({ length }, () => buffer);

@@ -7,7 +7,7 @@ import { batch } from '../../storage/batches.ts';
 import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
 
 describe('ProduceSession backpressure', () => {
-  it('pauses a stream of unacknowledged plain records at the byte limit', async () => {
+  it('pauses a produce stream when its unacknowledged records reach the byte limit', async () => {
     const rpc = new MemoryRpcFixture();
     let accepted = 0;
     const topic = { topicId: '' as TopicId, name: 'orders', maxBatchBytes: 2 ** 21 };

@@ -95,7 +95,7 @@ describe('broker membership', () => {
     expect(state.isLeaseHeld).toBe(false);
   });
 
-  it('counts the lease from when the heartbeat was sent, not from the response', () => {
+  it('counts the broker lease from when the heartbeat was sent, not from the response', () => {
     const state = registered();
     respond(state, 100, 1900);
     expect(state.isLeaseHeld).toBe(true);
@@ -109,7 +109,7 @@ describe('broker membership', () => {
     });
   });
 
-  it('limits the lease to the shortest session timeout of any controller', () => {
+  it('limits the broker lease to the shortest session timeout of any controller', () => {
     const state = registered();
     respond(state, 0, 10, { ...renewal, sessionMs: 60_000 });
     expect(state.leaseUntilMs).toBe(2000);
@@ -134,7 +134,7 @@ describe('broker membership', () => {
     ['broker', 200, 60_000],
     ['controller', 60_000, 200],
   ])(
-    'renews the lease in time when the %s has a very short session timeout',
+    'renews the broker lease in time when the %s has a very short session timeout',
     (_, sessionMs, controllerSessionMs) => {
       const state = initialMembership({ controllers: [one], sessionMs, heartbeatMs: 10_000 });
       const granted = { brokerEpoch: brokerEpoch(7), revision: revision(7) };
@@ -149,7 +149,7 @@ describe('broker membership', () => {
     },
   );
 
-  it('produces effects exactly at the time that dueAt returns', () => {
+  it('acts on its timers exactly at the time that dueAt predicts', () => {
     const state = registered();
     stepMembership(state, { kind: 'tick', nowMs: 0 });
     respond(state, 0, 1);
@@ -198,7 +198,7 @@ describe('broker membership', () => {
     expect(state.isLeaseHeld).toBe(false);
   });
 
-  it('expires the lease before sending a heartbeat after a stall', () => {
+  it('expires the broker lease before sending a heartbeat after a stall', () => {
     const state = registered();
     respond(state, 0, 10);
     const effects = stepMembership(state, { kind: 'tick', nowMs: 60_000 });
@@ -237,7 +237,7 @@ describe('broker membership', () => {
     expect(dueAt(state)).toBe(130);
   });
 
-  it('abandons a controlled shutdown when the lease expires', () => {
+  it('abandons a controlled shutdown when the broker lease expires', () => {
     const state = registered();
     respond(state, 0, 1);
     stepMembership(state, { kind: 'stop', nowMs: 2 });
@@ -247,7 +247,7 @@ describe('broker membership', () => {
     ]);
   });
 
-  it('skips the controlled shutdown if the lease has already expired', () => {
+  it('skips the controlled shutdown if the broker lease has already expired', () => {
     const state = registered();
     respond(state, 0, 1);
     stepMembership(state, { kind: 'tick', nowMs: 60_000 });
@@ -267,7 +267,7 @@ describe('broker membership', () => {
     ]);
   });
 
-  it('stops immediately if superseded before or during a shutdown', () => {
+  it('stops without a controlled shutdown once a newer process has registered its node ID', () => {
     const before = registered();
     stepMembership(before, { kind: 'superseded' });
     expect(stepMembership(before, { kind: 'stop', nowMs: 2 })).toEqual([{ kind: 'may-stop' }]);
@@ -276,7 +276,7 @@ describe('broker membership', () => {
     expect(stepMembership(meanwhile, { kind: 'superseded' })).toContainEqual({ kind: 'may-stop' });
   });
 
-  it('drops the lease and stops heartbeating when a later incarnation registers', () => {
+  it('drops the broker lease and stops heartbeating when a newer process registers its node ID', () => {
     const state = registered();
     respond(state, 0, 1);
     expect(stepMembership(state, { kind: 'superseded' })).toEqual([

@@ -148,7 +148,7 @@ describe('group coordinator', () => {
     expect(await committed()).toBe(8);
   });
 
-  it('reloads the shard after a failed write if the broker is still the leader', async () => {
+  it('reloads its __groups partition after a failed write if the broker is still the leader', async () => {
     const { world, coordinator, committed } = await activeCoordinator();
     const commit = commitRequest('', 0, 8);
     const offsets = commit.offsets.map((entry) => ({ ...entry, note: 'x'.repeat(9 * 2 ** 20) }));

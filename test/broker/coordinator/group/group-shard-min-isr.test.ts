@@ -4,8 +4,8 @@ import { liveHeapBytes } from '../../../support/live-heap.ts';
 import { imageWithTopics, joinRequest } from './group-builders.ts';
 import { commitRequest, FakeConnection, loadShard } from './shard-fixture.ts';
 
-describe('GroupShard with its log below min ISR', () => {
-  it('rejects changes, keeps its members and recovers by itself', async () => {
+describe('group coordinator with its __groups partition below min ISR', () => {
+  it('rejects group changes without evicting members until the ISR recovers', async () => {
     const { time, log, shard } = await loadShard();
     const connection = new FakeConnection();
     shard.join('g', joinRequest('m1', ['a'], { sessionTimeoutMs: 2_000 }), connection);
@@ -64,7 +64,7 @@ describe('GroupShard with its log below min ISR', () => {
     expect(failures).toEqual([]);
   });
 
-  it('without the lease, keeps its members but responds to no heartbeat or read', async () => {
+  it('responds to no heartbeat or read once the broker lease has expired', async () => {
     const { time, log, shard } = await loadShard();
     const connection = new FakeConnection();
     shard.join('g', joinRequest('m1', ['a']), connection);
@@ -95,7 +95,7 @@ describe('GroupShard with its log below min ISR', () => {
     expect(connection.assignments).toEqual([[1, 4]]);
   });
 
-  it('rejects reads and limits rejoins behind a stalled write', async () => {
+  it('does not let reads and rejoins pile up behind a stalled write', async () => {
     const { time, log, shard } = await loadShard();
     const join = (connection = new FakeConnection()): void =>
       shard.join('g', joinRequest('m1', ['a']), connection);

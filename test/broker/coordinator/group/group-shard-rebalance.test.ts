@@ -9,7 +9,7 @@ import { after, state } from '../../../proto/metadata/metadata-builders.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
 import { FakeConnection, loadShard } from './shard-fixture.ts';
 
-describe('GroupShard.topicsChanged', () => {
+describe('group coordinator on a topic change', () => {
   const before = imageWithTopics({ a: 1, z: 1 });
   const otherA = { topicId: topicIdFor('x'), name: 'a', isInternal: false, config: new Map() };
   const recreated = record('topicCreated', { ...otherA, partitions: [state([1])] });
@@ -41,7 +41,7 @@ describe('GroupShard.topicsChanged', () => {
     expect(rebalanced.map(([group]) => group)).toEqual(groups);
   });
 
-  it('skips a group whose topics are the same in both images', async () => {
+  it('does not rebalance a group whose subscribed topics are unchanged', async () => {
     let image = before;
     const { time, log, shard } = await loadShard([], () => image);
     shard.join('g', joinRequest('m1', ['a']), new FakeConnection());
@@ -55,7 +55,7 @@ describe('GroupShard.topicsChanged', () => {
   });
 });
 
-describe('GroupShard under a write backlog', () => {
+describe('group coordinator under a write backlog', () => {
   const image = imageWithTopics({ a: 3_200 });
   const names = Array.from({ length: 8 }, (_, at) => `m${at}`);
   /**
@@ -124,8 +124,8 @@ describe('GroupShard under a write backlog', () => {
   });
 });
 
-describe('GroupShard.load', () => {
-  it('evaluates each slow pattern once, in separate event-loop ticks', async () => {
+describe('group coordinator loading its log', () => {
+  it('yields to the event loop between slow subscription patterns', async () => {
     const { time, log, shard } = await loadShard();
     for (let at = 0; at < 5; at++) {
       const subscription = { topics: [], pattern: `other-${at}` };

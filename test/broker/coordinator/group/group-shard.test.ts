@@ -6,7 +6,7 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
 import { commitRequest, FakeConnection, key, loadShard } from './shard-fixture.ts';
 
-describe('GroupShard', () => {
+describe('group coordinator for one __groups partition', () => {
   it('sends an assignment only after it is committed', async () => {
     const { time, log, shard } = await loadShard();
     const connection = new FakeConnection();
@@ -51,7 +51,7 @@ describe('GroupShard', () => {
     expect(await reading).toBe(7);
   });
 
-  it('confirms a leave after its commit, and returns NOT_COORDINATOR if the write fails', async () => {
+  it('confirms that a member left only if the write to __groups commits', async () => {
     const { time, log, shard } = await loadShard();
     const [connection, late] = [new FakeConnection(), new FakeConnection()];
     shard.join('g', joinRequest('m1', ['a']), connection);
@@ -89,7 +89,7 @@ describe('GroupShard', () => {
   it.each([
     ['fails every decision of the same tick', undefined],
     ['still fails cleanly when the log has just rejected the previous batch', 'NOT_LEADER'],
-  ] as const)('a decision too large for one batch %s', async (_, failure) => {
+  ] as const)('a group change too large for one batch %s', async (_, failure) => {
     const { time, log, shard, failures } = await loadShard();
     log.failure = failure;
     const commit = commitRequest('', 0, 7);
@@ -118,7 +118,7 @@ describe('GroupShard', () => {
     expect(active.assignments.at(-1)).toEqual([3, 4]);
   });
 
-  it('without the lease, responds to heartbeats and rejoins only after committing a write', async () => {
+  it('proves its leadership with a write before responding to members when the broker lease has expired', async () => {
     const { time, log, shard } = await loadShard();
     const connection = new FakeConnection();
     shard.join('g', joinRequest('m1', ['a']), connection);
@@ -281,7 +281,7 @@ describe('GroupShard', () => {
     expect(await outcomes).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
   });
 
-  it('fails and does not append decisions made in the tick in which it closes', async () => {
+  it('fails group changes made just before it closes instead of appending them', async () => {
     const { time, log, shard } = await loadShard();
     const committing = shard.commit('g', commitRequest('', 0, 7));
     shard.close();
@@ -309,7 +309,7 @@ describe('GroupShard', () => {
   });
 });
 
-describe('GroupShard partition limit', () => {
+describe('limit on partitions per consumer group', () => {
   const image = imageWithTopics({ a: 34_000, b: 34_000, c: 34_000 });
 
   async function afterSubscribing(topics: readonly string[]) {
@@ -339,8 +339,8 @@ describe('GroupShard partition limit', () => {
   });
 });
 
-describe('GroupShard limits', () => {
-  it('counts decisions towards the backlog limit before they are appended', async () => {
+describe('group coordinator limits', () => {
+  it('counts group changes towards the backlog limit before they are appended', async () => {
     const { time, log, shard } = await loadShard();
     const names = Array.from({ length: 1_000 }, (_, at) => `${at}-${'x'.repeat(240)}`);
     const connection = new FakeConnection();

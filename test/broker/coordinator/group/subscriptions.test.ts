@@ -31,7 +31,7 @@ function withTopic(image: MetadataImage, id: number, name: string, read: string[
 }
 
 describe('topicCatalog', () => {
-  it('matches each name once, and stays correct for images in any order', () => {
+  it('matches a pattern against each topic name only once across metadata versions', () => {
     const subscription = { topics: [], pattern: 'shop.*' };
     const namesIn = (image: MetadataImage) =>
       topicCatalog(image)

@@ -48,7 +48,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
   return { world, driver, failures, lead, coordinate };
 }
 
-describe('a shard on PartitionCoordinatorLog', () => {
+describe('a group coordinator backed by a real partition log', () => {
   it('loads only the surviving records when elected during a truncation', async () => {
     const { world, driver, lead, coordinate } = await replica();
     const before = await coordinate(1, [1, 2]);
@@ -136,7 +136,7 @@ describe('a shard on PartitionCoordinatorLog', () => {
     expect(outcomes.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
   });
 
-  it('appends batches that retain at most twice their size in the tail cache', async () => {
+  it('appends batches that pin at most twice their size in memory', async () => {
     const { world, driver, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
     for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitRequest('', 0, at)));
@@ -175,7 +175,7 @@ describe('coordinator lease', () => {
     it.each<[string, Send]>([
       ['a heartbeat', (shard, onResponse) => shard.heartbeat('g', 'm1', onResponse)],
       ['a read', (shard, onResponse) => void shard.read('g', () => 0).then(onResponse, () => {})],
-    ])('does not rely on the lease to respond to %s', async (_, send) => {
+    ])('does not rely on the broker lease to respond to %s', async (_, send) => {
       const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
       const shard = new GroupShard({
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),

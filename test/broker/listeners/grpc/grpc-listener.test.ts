@@ -61,14 +61,14 @@ describe('gRPC listener with hostile input', () => {
     ['-1', 'ffffffffffffffffff01'],
     ['2^53', '8080808080808010'],
     ['2^63', '80808080808080808001'],
-  ])('rejects offset %s, which is not a non-negative safe integer (F17)', async (_what, varint) => {
+  ])('rejects offset %s, which is not a non-negative safe integer', async (_what, varint) => {
     const target = Buffer.concat([Buffer.of(0x12, 1, 0x61, 0x20), Buffer.from(varint, 'hex')]);
     const request = Buffer.concat([Buffer.of(0x0a, target.length), target]);
     const error = await failure(rpc, channel.unary(rawFetch, request, { deadlineMs }));
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
   });
 
-  it('rejects a fetch or produce that lists too many partitions (F18)', async () => {
+  it('rejects a fetch or produce that lists too many partitions', async () => {
     const reads = { ...fetchRequest, level: 'leader' as const };
     const partitions = times(limits.maxRepeatedElements + 1, read);
     const fetched = channel.unary(fetchService.fetch, { ...reads, partitions }, { deadlineMs });
@@ -82,7 +82,7 @@ describe('gRPC listener with hostile input', () => {
     expect(await failure(rpc, produced)).toMatchObject({ code: 'INVALID_REQUEST' });
   });
 
-  it('rejects partition lists that exceed the limit only in total (F13)', async () => {
+  it('rejects partition lists that exceed the limit only in total', async () => {
     const list = { ...named, partitions: times(60_000, named.partition), given: [] };
     const request = { group: 'g', generation: 0, partitions: [list, list] };
     const call = channel.unary(groupService.fetchOffsets, request, { deadlineMs });
@@ -96,14 +96,14 @@ describe('gRPC listener with hostile input', () => {
     ['clear\u001b[2J', '"\\u001b" at index 5'],
     ['two\nlines', '"\\n" at index 3'],
     ['c1 \u009b', 'at index 3'],
-  ])('rejects the group name %j (F20)', async (group, text) => {
+  ])('rejects the group name %j', async (group, text) => {
     const call = channel.unary(groupService.describeGroup, { group }, { deadlineMs });
     const error = await failure(rpc, call);
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
     expect(error.message).toContain(text);
   });
 
-  it('rejects control characters in a member ID, instance ID or client host (F20)', async () => {
+  it('rejects control characters in a member ID, instance ID or client host', async () => {
     const hello = { group: 'g', member: 'm', instance: '', assignor: '', clientHost: '' };
     const more = { topics: [], topicPattern: '', sessionTimeoutMs: 0, generation: 0 };
     for (const name of ['member', 'instance', 'clientHost'] as const) {
@@ -120,7 +120,7 @@ describe('gRPC listener with hostile input', () => {
     }
   });
 
-  it('stops reading from a producer that does not read its responses (F6)', async () => {
+  it('stops reading from a producer that does not read its responses', async () => {
     let isFull = false;
     const handlers = { onMessage() {}, onDrain: () => (isFull = false), onClose() {} };
     const stream = channel.stream(produceService.produceStream, handlers);
@@ -143,7 +143,7 @@ describe('gRPC listener with hostile input', () => {
     stream.cancel();
   });
 
-  it('cancels a fetch stream that keeps adding partitions without reading the failures (F18)', async () => {
+  it('cancels a fetch stream that keeps adding partitions without reading the failures', async () => {
     const closedWith: unknown[] = [];
     const stream = channel.stream(fetchService.fetchStream, {
       onMessage() {},
@@ -198,7 +198,7 @@ describe('gRPC listener after a client half-close', () => {
     return { responses, closed };
   }
 
-  it('still sends the receipts of earlier writes', async () => {
+  it('still acknowledges earlier writes', async () => {
     const { driver, commit } = await startLeader();
     serveApi(rpc.server, rpc.serverClock, { partitions: singlePartition(driver) });
     const { topicId, partition } = driver;
@@ -215,7 +215,7 @@ describe('gRPC listener after a client half-close', () => {
     ]);
   });
 
-  it('sends the records that the credit allows, then ends the stream', async () => {
+  it('sends the records that flow control allows, then ends the stream', async () => {
     const { driver, produce, commit } = await startLeader();
     await produce();
     await commit();

@@ -64,7 +64,7 @@ describe('web console API', () => {
     expect(statuses).toEqual([503, 503]);
   });
 
-  it('responds to HEAD /api/live without using up a subscriber slot', async () => {
+  it('does not count HEAD /api/live towards the subscriber limit', async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
     const node = await startSingleNode(data);
     const signal = AbortSignal.timeout(3_000);

@@ -57,7 +57,7 @@ describe('createHttpServer', () => {
     });
   }
 
-  it('drops clients that do not read their responses, freeing their connection slots', async () => {
+  it('disconnects clients that do not read their responses', async () => {
     const port = await start({ maxConnectionsPerAddress: 3, idleTimeoutMs: 1_000 });
     for (let index = 0; index < 3; index++)
       dial(port).write('GET /large HTTP/1.1\r\nhost: a\r\n\r\n');

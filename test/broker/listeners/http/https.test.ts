@@ -77,7 +77,7 @@ describe('TLS listeners', () => {
     expect(await status('/api/groups', keyPair('alice'))).toBe(401);
   });
 
-  it('grants the same access on a second request from the same agent', async () => {
+  it('grants the same access when an HTTPS client sends a second request', async () => {
     const twice = async (credentials: RequestOptions) => {
       const options = { ...credentials, agent: new Agent() };
       return [await status('/metrics', options), await status('/metrics', options)];

@@ -13,7 +13,7 @@ import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
 
-describe('ClientPool', () => {
+describe('web console client pool', () => {
   it('does not let the idle timer of a failed connection close the next client', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const idleTimers = new Set<() => void>();

@@ -40,7 +40,7 @@ function countMapSteps(work: () => void): number {
   return countCalls(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
 }
 
-describe('ClusterRows', () => {
+describe('web console cluster view', () => {
   it('removes each deleted topic in constant time', () => {
     const rows = new ClusterRows();
     const empty = clusterOf(1);

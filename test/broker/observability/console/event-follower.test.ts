@@ -47,7 +47,7 @@ function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
   };
 }
 
-describe('EventFollower', () => {
+describe('web console event feed', () => {
   it('continues from the last sequence that it read', async () => {
     await follower.poll();
     await follower.poll();

@@ -19,7 +19,7 @@ class Sink {
 
 const MiB = 1024 * 1024;
 
-describe('FeedClient', () => {
+describe('web console live feed', () => {
   it('skips deltas for a slow browser and sends a snapshot once it catches up', () => {
     const sink = new Sink();
     const client = new FeedClient(sink);

@@ -98,7 +98,7 @@ describe('console record pages', () => {
     await cluster.close();
   });
 
-  it('limits concurrent reads per partition without blocking other partitions (F7)', async () => {
+  it('limits concurrent reads per partition without blocking other partitions', async () => {
     const cluster = new FakeCluster();
     const orders = cluster.createTopic('orders', 2);
     cluster.elect(orders, 0, undefined);

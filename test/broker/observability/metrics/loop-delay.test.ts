@@ -9,7 +9,7 @@ function gapsOf(onTime: number, ...othersMs: number[]) {
   return gaps;
 }
 
-describe('delayP99Ms', () => {
+describe('p99 event-loop delay', () => {
   it('reports a single stall that lasted a third of the scrape interval', () => {
     expect(delayP99Ms(gapsOf(98, 5_100), 15_000)).toBeCloseTo(4_850, -1);
   });

@@ -9,7 +9,7 @@ import { nodeId } from '../../../../proto/model/ids.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
 describe('replication metrics', () => {
-  it('iterates the replicas once per scrape for all lag gauges and once for the queues', async () => {
+  it('does not rescan the replicas for each gauge in a scrape', async () => {
     let passes = 0;
     const registry = new MetricsRegistry();
     addReplicationMetrics(registry, {

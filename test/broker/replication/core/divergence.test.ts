@@ -55,8 +55,8 @@ const twoLogs = fc
     };
   });
 
-describe('divergence', () => {
-  it('an empty follower agrees at any offset up to the log end of the leader', () => {
+describe('log divergence between follower and leader', () => {
+  it("an empty follower log does not diverge if it starts at or before the leader's log end", () => {
     const leader = log([1, 1, 1]);
     for (const at of [0, 2, 3]) {
       expect(compareTail(leader, undefined, offset(at))).toEqual({ kind: 'agree' });
@@ -88,7 +88,7 @@ describe('divergence', () => {
     expect(reconcile([1, 1, 2], [1, 1, 2, 2, 3])).toEqual({ left: [1, 1, 2], rounds: 1 });
   });
 
-  it('fast leader changes take several rounds (KIP-279)', () => {
+  it('finding the common prefix takes several rounds after fast leader changes (KIP-279)', () => {
     const { left, rounds } = reconcile([1, 2, 2, 4, 4], [1, 3, 3, 5, 5]);
     expect(left).toEqual([1]);
     expect(rounds).toBeGreaterThan(1);

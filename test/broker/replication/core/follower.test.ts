@@ -18,7 +18,7 @@ import {
   stored,
 } from './builders.ts';
 
-describe('follower opening a stream', () => {
+describe('follower connecting to its leader', () => {
   it('truncates on divergence and reopens once the truncation is durable', () => {
     const state = follower(5);
     expect(effectsOfKind(diverged(state, 1, 3), 'truncate')).toMatchObject([
@@ -50,7 +50,7 @@ describe('follower opening a stream', () => {
     expect(state.role).toMatchObject({ kind: 'stopped', why: 'halted' });
   });
 
-  it('restarts a log that starts beyond the end of an uncleanly elected leader', () => {
+  it('resets a log that starts beyond the end of an uncleanly elected leader', () => {
     const overrides = { logStart: offset(3), watermark: offset(4) };
     const state = replica(5, overrides);
     state.log.history.splice(0, 1, { epoch: leaderEpoch(1), startOffset: offset(3) });
@@ -66,7 +66,7 @@ describe('follower opening a stream', () => {
     expect(state.role).toMatchObject({ phase: 'opening' });
   });
 
-  it('restarts its log when the leader has deleted every common epoch', () => {
+  it('resets its log when the leader has deleted every common epoch', () => {
     const state = follower(5, 2);
     expect(effectsOfKind(diverged(state, undefined, 3), 'reset')).toMatchObject([{ to: 3 }]);
     expect(state.log).toMatchObject({ start: 3, end: 3 });
@@ -105,7 +105,7 @@ describe('follower opening a stream', () => {
     ]);
   });
 
-  it('restarts its log on a reset response', () => {
+  it('empties its log when the leader responds with a reset', () => {
     const state = follower(2);
     const response = { kind: 'reset', logStart: offset(9) } as const;
     const stream = state.streams;
@@ -140,7 +140,7 @@ describe('follower opening a stream', () => {
 });
 
 describe('follower replicating', () => {
-  it('reports no stored end until the verified epoch is durable', () => {
+  it("reports no stored offset until it has persisted the epoch in which its log matched the leader's", () => {
     const state = follower(0);
     expect(effectsOfKind(started(state, 1), 'report')).toMatchObject([{ storedEnd: undefined }]);
     replicated(state, 0, 1);
@@ -182,7 +182,7 @@ describe('follower replicating', () => {
     expect(state.log.stored).toBe(1);
   });
 
-  it('stops replicating once an election opens, and repeats its report on request', () => {
+  it('stops replicating and reports its log position once a leader election starts', () => {
     const state = follower(0);
     started(state, 0);
     const fields = {
@@ -222,12 +222,12 @@ describe('follower truncation and recovery', () => {
     return state;
   }
 
-  it('halts if the committed records are newer than the unclean election', () => {
+  it('halts rather than truncate records committed after the last unclean election', () => {
     const state = afterUnclean({ verifiedEpoch: leaderEpoch(2) });
     expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toHaveLength(1);
   });
 
-  it('halts rather than lower the start of a compacted log verified after the unclean election', () => {
+  it('halts rather than lower the start offset of a compacted log that matched a leader since the unclean election', () => {
     const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStart: offset(4) }, true);
     expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toMatchObject([{ truncateTo: 3 }]);
   });
@@ -249,7 +249,7 @@ describe('follower truncation and recovery', () => {
     expect(effectsOfKind(started(afterUnclean({ history }, true), 5), 'truncate')).toEqual([]);
   });
 
-  it('resets the verified epoch of an emptied log only if it predates an unclean election', () => {
+  it('forgets the last leader epoch an emptied log matched only if it predates an unclean election', () => {
     const epochAfterReset = (verified: number): number => {
       const state = afterUnclean({ verifiedEpoch: leaderEpoch(verified) });
       expect(effectsOfKind(diverged(state, undefined, 5), 'reset')).toHaveLength(1);
@@ -264,7 +264,7 @@ describe('follower truncation and recovery', () => {
     ]);
   });
 
-  it('obeys a reset only if the log is empty or ends below the new start', () => {
+  it("obeys the leader's log reset only if the log is empty or ends below the new start", () => {
     const resets = (records: number, start: number) =>
       effectsOfKind(
         respondToOpen(follower(records), { kind: 'reset', logStart: offset(start) }),
@@ -299,7 +299,7 @@ describe('follower truncation and recovery', () => {
     ]);
   });
 
-  it('does not start to lead a forfeited epoch when the truncation ends', () => {
+  it('does not become leader after a truncation in an epoch from which it has resigned', () => {
     const state = replica(5, { forfeitedEpoch: leaderEpoch(4) });
     applyInput(state, committed(1, ledBy(2, 3)));
     diverged(state, 1, 3);
@@ -314,7 +314,7 @@ describe('follower truncation and recovery', () => {
     expect(applyInput(state, { kind: 'truncated', truncations: 1 })).toEqual([]);
   });
 
-  it('sends no reports until the stream has started', () => {
+  it('reports no progress until the leader has accepted its replication stream', () => {
     const state = replica(5, { storedEnd: offset(2), watermark: offset(2) });
     applyInput(state, committed(1, ledBy(2, 3)));
     expect(stored(state, 5)).toEqual([]);
@@ -331,7 +331,7 @@ describe('follower truncation and recovery', () => {
     expect(effects).toMatchObject([{ kind: 'open-stream', stream: 2 }]);
   });
 
-  it('adds an epoch to the history and persists it as verified only once', () => {
+  it('persists each new leader epoch only once', () => {
     const state = follower(3);
     expect(effectsOfKind(started(state, 3), 'persist-verified-epoch')).toHaveLength(1);
     replicated(state, 3, 4);
@@ -340,7 +340,7 @@ describe('follower truncation and recovery', () => {
     expect(state.log.history.map(({ startOffset }) => startOffset)).toEqual([0, 3]);
   });
 
-  it('stays suspect in an election whose ISR predates the corruption', () => {
+  it('still reports possible data loss in an election if it joined the ISR before the corruption', () => {
     const state = replica(3, { isSuspect: true });
     const effects = applyInput(state, committed(1, ledBy(undefined, 2)));
     expect(effectsOfKind(effects, 'election-report')).toMatchObject([{ isSuspect: true }]);
@@ -349,7 +349,7 @@ describe('follower truncation and recovery', () => {
   it.each([
     ['is trusted again once it appears in the ELR', 3, false],
     ['stays suspect if a recovered quorum lists it in the ELR', recoveryEpochJump, true],
-  ])('a suspect replica outside the ISR and ELR %s', (_, epoch, isSuspect) => {
+  ])('a replica with possible data loss outside the ISR and ELR %s', (_, epoch, isSuspect) => {
     const state = replica(3, { isSuspect: true });
     applyInput(state, committed(1, { ...ledBy(2, 2), isr: nodes(2, 3) }));
     const election = { ...ledBy(undefined, epoch), isr: [], elr: nodes(1, 2) };
@@ -358,7 +358,7 @@ describe('follower truncation and recovery', () => {
     ).toMatchObject([{ isSuspect }]);
   });
 
-  it('ignores a verified epoch whose write was in flight when the log was emptied', () => {
+  it('ignores a leader epoch checkpoint that was being written when the log was emptied', () => {
     const state = replica(5);
     applyInput(state, committed(1, ledBy(1, 2)));
     expect(state.persistingEpoch).toBe(2);

@@ -49,8 +49,8 @@ const withoutThird = {
   replicas: metadata().replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 3 })),
 };
 
-describe('joining the ISR', () => {
-  it('holds the high watermark for a follower that keeps up, then proposes it', () => {
+describe('leader adding a follower to the ISR', () => {
+  it('holds back the high watermark so that a nearly caught-up follower can join', () => {
     const state = chasing(joinWindowMs - 1);
     write(state);
     expect(state.watermark).toBe(2);
@@ -75,14 +75,14 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(2);
   });
 
-  it('does not wait for a follower that has not reached the sampled high watermark', () => {
+  it('does not hold back the high watermark for a follower still below an earlier high watermark', () => {
     const state = chasing(joinWindowMs);
     tick(state, joinWindowMs + 10, 10);
     write(state);
     expect(state.watermark).toBe(3);
   });
 
-  it('waits for a formerly slow follower once it keeps up', () => {
+  it('holds back the high watermark for a formerly slow follower once it keeps up', () => {
     const state = chasing(joinWindowMs);
     write(state);
     report(state, 3, 2);
@@ -91,13 +91,13 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(3);
   });
 
-  it('does not hold back the high watermark for a follower that lags by joinWindowMs', () => {
+  it('does not hold back the high watermark for a follower that takes too long to catch up', () => {
     const state = chasing(joinWindowMs);
     write(state);
     expect(state.watermark).toBe(3);
   });
 
-  it('waits only once, for one join window, for a follower that stalls', () => {
+  it('holds back the high watermark only once, briefly, for a follower that stalls', () => {
     const state = chasing(10);
     write(state);
     tick(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
@@ -109,7 +109,7 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(4);
   });
 
-  it('waits only once for a follower that stalls at the high watermark during another proposal', () => {
+  it('holds back the high watermark only once for a follower that stalls during another ISR change', () => {
     const state = chasing(10);
     expect(effectsOfKind(produce(state, { acks: 'semi-sync' }), 'propose')).toHaveLength(1);
     write(state);
@@ -123,21 +123,21 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(5);
   });
 
-  it('stops waiting when the follower closes its stream', () => {
+  it('releases the high watermark when the follower closes its stream', () => {
     const state = chasing(10);
     write(state);
     close(state, 3, 10);
     expect(state.watermark).toBe(3);
   });
 
-  it('stops waiting when the follower becomes ineligible', () => {
+  it('releases the high watermark when the follower becomes ineligible', () => {
     const state = chasing(10);
     write(state);
     applyInput(state, { kind: 'metadata', metadata: metadata(withoutThird) });
     expect(state.watermark).toBe(3);
   });
 
-  it('stops waiting for a follower that has joined and left again', () => {
+  it('releases the high watermark when the follower has joined and left again', () => {
     const state = chasing(10);
     report(state, 3, 2);
     const joined = metadata({ partitionEpoch: partitionEpoch(10) });
@@ -148,7 +148,7 @@ describe('joining the ISR', () => {
     expect(state.watermark).toBe(3);
   });
 
-  it('does not let a rejected replica that is being removed block one that stays', () => {
+  it('proposes another follower after the controller rejects one that is being reassigned away', () => {
     const replicas = metadata().replicas.map((item) => ({ ...item, isLeaving: item.nodeId === 3 }));
     const state = leader({ isr: nodes(1), replicas });
     expect(effectsOfKind(report(state, 3, 0), 'propose')).toHaveLength(1);

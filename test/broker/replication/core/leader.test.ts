@@ -29,7 +29,7 @@ const leaderless = metadata({
 });
 
 describe('leader high watermark', () => {
-  it('moves to the smallest stored end of the maximal ISR', () => {
+  it('advances to the lowest offset stored by the ISR, including pending additions', () => {
     const state = leader();
     produce(state, { count: 3 });
     stored(state, 3);
@@ -46,7 +46,7 @@ describe('leader high watermark', () => {
     expect(state.watermark).toBe(0);
   });
 
-  it('waits for a proposed member until the proposal is definitely rejected', () => {
+  it('waits for a follower proposed for the ISR until the controller definitely rejects it', () => {
     const state = leader({ isr: nodes(1, 2) });
     const [proposed] = effectsOfKind(report(state, 3, 0), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);
@@ -59,7 +59,7 @@ describe('leader high watermark', () => {
     expect(state.watermark).toBe(1);
   });
 
-  it('keeps waiting for a proposed member if an attempt is undecided and its retry is rejected', () => {
+  it('keeps waiting for a follower proposed for the ISR if only the retry is known to be rejected', () => {
     const state = leader({ isr: nodes(1, 2) });
     report(state, 3, 0);
     respondToProposal(state, { kind: 'unknown' });
@@ -91,7 +91,7 @@ describe('leader high watermark', () => {
     expect(state.watermark).toBe(0);
   });
 
-  it('does not count the leader itself before its verified epoch is durable', () => {
+  it("does not count the leader's own log until its new epoch is persisted", () => {
     const state = replica(2);
     applyInput(state, { kind: 'metadata', metadata: metadata({ isr: nodes(1, 2) }) });
     open(state, 2);
@@ -131,7 +131,7 @@ describe('leader acknowledgements', () => {
     expect(replies(tick(state, 30_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
   });
 
-  it('marks semi-sync acknowledgements as degraded after the timeout, and recovers', () => {
+  it('marks acks=semi-sync writes as degraded from the timeout until followers catch up', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncOnTimeout: 'degrade' });
     produce(state, { token: 1, acks: 'semi-sync' });
     stored(state, 1);
@@ -144,7 +144,7 @@ describe('leader acknowledgements', () => {
     expect(replies(report(state, 2, 3))).toEqual(['3 acked']);
   });
 
-  it('fails pending and new leader-only writes when the lease expires', () => {
+  it('fails writes that need only the leader when the broker lease expires', () => {
     const state = leader();
     produce(state, { token: 1, acks: 'leader' });
     const lost = applyInput(state, { kind: 'lease', isHeld: false });
@@ -165,7 +165,7 @@ describe('leader acknowledgements', () => {
   });
 });
 
-describe('leader checks before the append', () => {
+describe('leader validating a produce request', () => {
   it.each([
     [{ acks: 'all' } as const, 'NOT_ENOUGH_REPLICAS'],
     [{ acks: 'none', expectedOffset: offset(9) } as const, 'OFFSET_MISMATCH'],
@@ -270,7 +270,7 @@ describe('leader lag tracking', () => {
     expect(needsTicks(state)).toBe(false);
   });
 
-  it('needs no ticks while the partition is idle', () => {
+  it('needs no timer while the partition is idle', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
@@ -280,7 +280,7 @@ describe('leader lag tracking', () => {
   });
 });
 
-describe('needsTicks', () => {
+describe('needsTicks (whether a replica needs its periodic timer)', () => {
   /** A write that the follower has stored but the leader has not. */
   function write(state: PartitionState, acks: 'leader' | 'all'): void {
     produce(state, { acks });

@@ -41,14 +41,14 @@ describe('planned leadership transfer', () => {
 
   const held = ['1 LEADER_NOT_AVAILABLE not-written'];
 
-  it('reports ready once, when the successor has stored everything', () => {
+  it('notifies the controller once when the target has stored the whole log', () => {
     const state = startTransfer();
     expect(effectsOfKind(report(state, 2, 0), 'transfer-ready')).toEqual([]);
     expect(effectsOfKind(report(state, 2, 1), 'transfer-ready')).toMatchObject([{ successor: 2 }]);
     expect(effectsOfKind(report(state, 3, 1), 'transfer-ready')).toEqual([]);
   });
 
-  it('reports ready again in a new partition epoch', () => {
+  it('notifies the controller again that the target has caught up when the partition epoch changes', () => {
     const state = startTransfer();
     report(state, 2, 1);
     expect(effectsOfKind(applyInput(state, committed(1)), 'transfer-ready')).toEqual([]);
@@ -92,7 +92,7 @@ describe('planned leadership transfer', () => {
     expect(effectsOfKind(produce(state), 'append')).toHaveLength(1);
   });
 
-  it('rejects acks=leader from reporting ready until cancelled, since the successor may be leading', () => {
+  it('rejects acks=leader writes once the target may have taken over', () => {
     const state = startTransfer();
     report(state, 2, 1);
     tick(state, 500);
@@ -103,7 +103,7 @@ describe('planned leadership transfer', () => {
   });
 });
 
-describe('a leader that its followers cannot reach (rule B3.20)', () => {
+describe('a leader that its followers cannot reach', () => {
   /** All replicas have the first record. The second is waiting for acks=all. */
   function waiting(settings: Partial<PartitionSettings> = {}): PartitionState {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, settings);
@@ -134,13 +134,13 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
     return effectsOfKind(effects, 'election-report').map(({ storedEnd }) => storedEnd);
   }
 
-  it('yields, and leaves unacknowledged records out of its election report', () => {
+  it('offers to step down, reporting a log end that excludes unacknowledged records', () => {
     const state = waiting();
     expect(disconnectFollowers(state)).toBe(2);
     expect(reportedEnds(state)).toEqual([1, 1]);
   });
 
-  it('yields to the follower that has the semi-sync records, and includes them in its report', () => {
+  it('offers leadership to the follower that has the acknowledged semi-sync records', () => {
     const state = waiting();
     produce(state, { acks: 'semi-sync' });
     produce(state);
@@ -151,7 +151,7 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
   });
 
   it.each(['none', 'leader', 'semi-sync'] as const)(
-    'does not yield with an unreplicated acks=%s write that it may acknowledge alone',
+    'does not step down with an unreplicated acks=%s write that it may acknowledge alone',
     (acks) => {
       const state = waiting({ semiSyncOnTimeout: 'degrade' });
       produce(state, { acks });
@@ -160,7 +160,7 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
     },
   );
 
-  it('rejects acks=leader writes while the election may be open', () => {
+  it('rejects acks=leader writes after offering to step down', () => {
     const state = waiting();
     disconnectFollowers(state);
     respondToProposal(state, { kind: 'unknown' });
@@ -187,7 +187,7 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
   });
 
   it.each([1, 3])(
-    'does not yield with min ISR %i, where another leader would do no better',
+    'does not step down with min ISR %i, where another leader would do no better',
     (minIsr) => {
       expect(disconnectFollowers(waiting({ minInsyncReplicas: minIsr }))).toBeUndefined();
     },
@@ -199,7 +199,7 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
     ['one follower is only slow', (state) => open(state, 3, 2)],
     ['one follower is fenced', (state) => applyInput(state, committed(2, { replicas: oneFenced }))],
     ['the lease is lost too', (state) => applyInput(state, { kind: 'lease', isHeld: false })],
-  ])('does not yield if %s', (_, arrange) => {
+  ])('does not step down if %s', (_, arrange) => {
     const state = waiting();
     arrange(state);
     expect(disconnectFollowers(state)).toBeUndefined();
@@ -228,27 +228,30 @@ describe('a leader that its followers cannot reach (rule B3.20)', () => {
   it.each([
     ['the open responses arrive', true],
     ['the open responses are lost too', false],
-  ])('yields if streams keep breaking before any batch arrives and %s', (_, getsResponse) => {
-    const state = waiting();
-    for (const stream of [2, 3]) {
-      for (const follower of [2, 3]) {
-        reconnect(state, follower, stream);
-        if (getsResponse) report(state, follower, 1, stream);
+  ])(
+    'offers to step down if replication streams keep breaking before any batch arrives and %s',
+    (_, getsResponse) => {
+      const state = waiting();
+      for (const stream of [2, 3]) {
+        for (const follower of [2, 3]) {
+          reconnect(state, follower, stream);
+          if (getsResponse) report(state, follower, 1, stream);
+        }
       }
-    }
-    const effects = tick(state, 5_001);
-    expect(effectsOfKind(effects, 'propose')).toMatchObject([{ proposal: { offeredTo: 2 } }]);
-    expect(effectsOfKind(effects, 'event')[0]?.event).toMatchObject({
-      evidence: [{ storedEnd: 1 }, { storedEnd: 1 }],
-    });
-    expect(reportedEnds(state)).toEqual([1, 1]);
-  });
+      const effects = tick(state, 5_001);
+      expect(effectsOfKind(effects, 'propose')).toMatchObject([{ proposal: { offeredTo: 2 } }]);
+      expect(effectsOfKind(effects, 'event')[0]?.event).toMatchObject({
+        evidence: [{ storedEnd: 1 }, { storedEnd: 1 }],
+      });
+      expect(reportedEnds(state)).toEqual([1, 1]);
+    },
+  );
 
   it.each<[string, (state: PartitionState) => unknown]>([
     ['has received a batch since', (state) => report(state, 3, 2, 2)],
     ['closed its next stream deliberately', (state) => reconnect(state, 3, 3, { hasLeft: true })],
     ['has lost its records', (state) => reconnect(state, 3, 3, { has: 0 })],
-  ])('does not yield if a reconnected follower %s', (_, arrange) => {
+  ])('does not step down if a reconnected follower %s', (_, arrange) => {
     const state = waiting();
     produce(state);
     for (const follower of [2, 3]) reconnect(state, follower, 2);

@@ -13,7 +13,7 @@ const metadataInput = (change: number, epoch: number, node: number | undefined) 
 });
 
 describe('a replica whose log has failed', () => {
-  it('resigns once from each epoch it is elected in, and neither reports nor follows', () => {
+  it('resigns once from each epoch in which it is elected leader', () => {
     const state = leader();
     expect(effectsOfKind(applyInput(state, { kind: 'log-failed' }), 'resign')).toMatchObject([
       { leaderEpoch: 1 },

@@ -30,8 +30,8 @@ function written(state: PartitionState): PartitionState {
   return state;
 }
 
-describe('produce', () => {
-  it('lists exactly the replicas that have stored the batch in the receipt', () => {
+describe('leader handling a produce request', () => {
+  it('acknowledges a batch with exactly the replicas that have stored it', () => {
     const state = leader();
     expect(receipts(produce(state, { acks: 'none' }))).toMatchObject([{ storedBy: [] }]);
     produce(state, { acks: 'leader' });
@@ -56,7 +56,7 @@ describe('produce', () => {
     expect(replies(report(state, 3, 1))).toEqual(['4 acked']);
   });
 
-  it('fails an acks=leader duplicate without the lease', () => {
+  it('fails an acks=leader duplicate after the broker lease has expired', () => {
     const state = written(leader());
     applyInput(state, { kind: 'lease', isHeld: false });
     expect(replies(produce(state, { acks: 'leader', verdict }))).toEqual([
@@ -64,7 +64,7 @@ describe('produce', () => {
     ]);
   });
 
-  it('keeps pending writes when the lease is renewed', () => {
+  it('keeps pending writes when the broker lease is renewed', () => {
     const state = leader();
     produce(state, { acks: 'leader' });
     expect(applyInput(state, { kind: 'lease', isHeld: true })).toEqual([]);

@@ -67,7 +67,7 @@ describe('leader handling follower streams', () => {
     expect(responseTo(leading(), overrides)).toEqual({ kind: 'rejected', code });
   });
 
-  it('uses the error code to show which side is stale when it is not the leader', () => {
+  it('returns an error code that shows whose epoch is stale when this broker is not the leader', () => {
     const openIn = (state: PartitionState, epoch: number) =>
       responseTo(state, { leaderEpoch: leaderEpoch(epoch) });
     expect(openIn(follower(3), 2)).toMatchObject({ code: 'FENCED_LEADER_EPOCH' });
@@ -90,15 +90,18 @@ describe('leader handling follower streams', () => {
       { base, lastEpoch: leaderEpoch(1) },
       { kind: 'diverged', epoch: undefined, endOffset: 3 },
     ],
-  ])('chooses start, reset or diverged for a log that %s', (_how, overrides, response) => {
-    expect(responseTo(leading(), overrides)).toMatchObject(response);
-  });
+  ])(
+    'decides whether a follower continues, resets or truncates when its log %s',
+    (_how, overrides, response) => {
+      expect(responseTo(leading(), overrides)).toMatchObject(response);
+    },
+  );
 
   it.each([
     ['below the start of the epoch', { logEnd: offset(8), storedEnd: offset(7) }],
     ['beyond its own log', { logEnd: offset(7), storedEnd: offset(8) }],
   ])(
-    'ignores a reported stored end %s',
+    'ignores a reported stored end offset %s',
     (_how, ends: Pick<FollowerReported, 'logEnd' | 'storedEnd'>) => {
       const state = leading();
       responseTo(state);
@@ -109,7 +112,7 @@ describe('leader handling follower streams', () => {
     },
   );
 
-  it('does not propose a follower that still has deleted records', () => {
+  it('keeps a follower out of the ISR while it still has deleted records', () => {
     const state = leading();
     const ofThird = { ...ofSecond, follower: nodeId(3), brokerEpoch: brokerEpoch(3) };
     responseTo(state, ofThird);

@@ -62,7 +62,7 @@ function removedWith(lateMs: number): number | undefined {
   return undefined;
 }
 
-describe('ISR proposals', () => {
+describe('leader requesting ISR changes', () => {
   it.each([
     ['lost', { kind: 'unknown' } as const],
     ['rejected', rejected(1)],
@@ -102,7 +102,7 @@ describe('ISR proposals', () => {
     expect(state.watermark).toBe(1);
   });
 
-  it('emits a shrink event with the stored end and lag of the removed member', () => {
+  it('emits a shrink event with the stored end offset and lag of the removed member', () => {
     expect(events(tick(lagging(), 5_001, 1))).toEqual([
       {
         event: 'isr-shrink-proposed',
@@ -130,7 +130,7 @@ describe('ISR proposals', () => {
     expect(proposals(tick(state, 5_001, 1))).toHaveLength(1);
   });
 
-  it('keeps a member that is always one write behind', () => {
+  it('keeps a follower in the ISR that is always one write behind', () => {
     const state = leader();
     for (let second = 1; second <= 20; second++) {
       produce(state, { acks: 'none' });
@@ -177,7 +177,7 @@ describe('ISR proposals', () => {
   });
 });
 
-describe('proposalReason', () => {
+describe('reason given for an ISR change', () => {
   it('names a lagging follower, with its lag in time and records as evidence', () => {
     const state = leader();
     report(state, 2, 0);

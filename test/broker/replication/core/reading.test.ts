@@ -31,7 +31,7 @@ function soleLeader(state = replica(5)) {
   return state;
 }
 
-describe('decideRead', () => {
+describe('validating a fetch position or read-your-writes token', () => {
   it('serves below the high watermark on a follower, and waits at or above it', () => {
     const state = follower(5, 4);
     expect(decideRead(state, read(1))).toEqual({ kind: 'serve', from: 1, upTo: 4 });
@@ -39,7 +39,7 @@ describe('decideRead', () => {
     expect(decideRead(state, read(9))).toEqual({ kind: 'wait', isBehind: true });
   });
 
-  it('waits for a token ahead of the replica, and reports one beyond the end of its epoch as lost', () => {
+  it('waits for a token ahead of the replica unless its leader epoch ended before that offset', () => {
     const state = follower(3);
     started(state, 3);
     replicated(state, 3, 5, 5);
@@ -172,7 +172,7 @@ describe('decideRead', () => {
     expect(decideRead(state, { ...read(4), position: at(1, 4) }).kind).toBe('wait');
   });
 
-  it('ends an older epoch at the next one in the history, not at the current one', () => {
+  it("takes the end of an old leader epoch from the next epoch's start, not the current one's", () => {
     const history = [1, 2].map((epoch) => ({
       epoch: leaderEpoch(epoch),
       startOffset: offset(2 * epoch - 2),
@@ -209,7 +209,7 @@ describe('decideRead', () => {
       expect(decideRead(state, read(inLog))).toEqual({ kind: 'wait', isBehind: true });
   });
 
-  it('serves a token at the high watermark, and waits for one above it whatever its epoch', () => {
+  it('waits for a token only if it is above the high watermark', () => {
     const state = follower(5, 4);
     expect(decideRead(state, read(0, [1, 4])).kind).toBe('serve');
     expect(decideRead(state, read(0, [2, 5]))).toEqual({ kind: 'wait', isBehind: true });

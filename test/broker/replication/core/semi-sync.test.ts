@@ -19,8 +19,8 @@ import {
   tick,
 } from './builders.ts';
 
-describe('semi-sync', () => {
-  it('acknowledges only once the semi-sync set is committed', () => {
+describe('acks=semi-sync writes', () => {
+  it('are acknowledged only after the controller has recorded which replicas may hold them', () => {
     const state = leader();
     const proposed = effectsOfKind(produce(state, { acks: 'semi-sync' }), 'propose');
     expect(proposed.map(({ proposal }) => proposal.semiSync)).toEqual(['open']);
@@ -30,7 +30,7 @@ describe('semi-sync', () => {
     expect(replies(opened)).toEqual(['1 acked']);
   });
 
-  it('requires the leader to be one of the k replicas', () => {
+  it('are not acknowledged until the leader itself has stored them', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'semi-sync' });
     report(state, 2, 1);
@@ -38,7 +38,7 @@ describe('semi-sync', () => {
     expect(replies(stored(state, 1))).toEqual(['1 acked']);
   });
 
-  it('does not count a member that is proposed to leave', () => {
+  it('do not count a replica whose removal from the semi-sync set is pending', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 3, 0);
     produce(state, { acks: 'semi-sync', token: 1 });
@@ -49,7 +49,7 @@ describe('semi-sync', () => {
     expect(replies(report(state, 2, 1))).toEqual([]);
   });
 
-  it('shrinks the set only once k remaining members have all acknowledged records', () => {
+  it('must be on enough remaining replicas before the semi-sync set shrinks', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
@@ -65,7 +65,7 @@ describe('semi-sync', () => {
     expect(settled?.proposal).toMatchObject({ semiSync: 'settle', semiSyncReplicas: 2 });
   });
 
-  it('closes an unused set, and acknowledges nothing while that is pending', () => {
+  it('are not acknowledged while the leader is asking to clear an unused semi-sync set', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
@@ -79,7 +79,7 @@ describe('semi-sync', () => {
     expect(replies(effects)).toEqual(['1 acked']);
   });
 
-  it('withholds acknowledgements while a close may still be committed', () => {
+  it('are not acknowledged while a request to clear the semi-sync set may still commit', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
@@ -95,7 +95,7 @@ describe('semi-sync', () => {
     expect(replies(applyInput(state, committed(2, members)))).toEqual(['1 acked']);
   });
 
-  it('applies a raised k to acknowledgements at once, and then proposes it for elections', () => {
+  it('obey a raised semi.sync.replicas before the controller has recorded it for elections', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncReplicas: 3 });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
@@ -108,7 +108,7 @@ describe('semi-sync', () => {
     });
   });
 
-  it('retries a settle proposal with its original k, not one raised since', () => {
+  it('are not reported as having more copies when semi.sync.replicas is raised before a controller retry', () => {
     const sets = { semiSyncMembers: nodes(1, 2, 3) };
     const withK = (semiSyncReplicas: number) =>
       committed(1, { ...sets, settings: { ...metadata().settings, semiSyncReplicas } });
@@ -128,7 +128,7 @@ describe('semi-sync', () => {
   it.each([
     ['all are in sync', nodes(1, 2, 3)],
     ['the ISR is smaller than the old k', nodes(1)],
-  ])('applies a lowered k once it is committed, when %s', (_, isr) => {
+  ])('obey a lowered semi.sync.replicas only once it is committed, when %s', (_, isr) => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     const settings = { ...metadata().settings, semiSyncReplicas: 1 };
     const lowered = applyInput(
@@ -144,7 +144,7 @@ describe('semi-sync', () => {
     expect(replies(applyInput(state, settled))).toEqual(['1 acked']);
   });
 
-  it('requires a joining replica to store everything acknowledged before its stream opened', () => {
+  it('must be on a follower before it joins the ISR, if acknowledged before it connected', () => {
     const state = leader({ isr: nodes(1, 2), semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'leader', count: 2 });
     produce(state, { acks: 'semi-sync', token: 2 });
@@ -166,12 +166,12 @@ describe('semi-sync', () => {
   });
 });
 
-describe('the semi-sync set', () => {
+describe('the semi-sync set (replicas that an election must consult)', () => {
   const sets = { semiSyncMembers: nodes(1, 2, 3) };
   const proposedChanges = (effects: Effect[]) =>
     effectsOfKind(effects, 'propose').map(({ proposal }) => proposal.semiSync);
 
-  it('stays open for a minute after its last use', () => {
+  it('is kept for a minute after the last semi-sync write', () => {
     const state = leader(sets);
     for (const member of [2, 3]) report(state, member, 0);
     tick(state, 50_000);
@@ -182,7 +182,7 @@ describe('the semi-sync set', () => {
     expect(proposedChanges(tick(state, 110_001, 1))).toEqual(['close']);
   });
 
-  it('is not closed while an ISR member lacks acknowledged records', () => {
+  it('is not cleared while an ISR member lacks acknowledged records', () => {
     const state = leader(sets, { maxLagTimeMs: 100_000 });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
@@ -193,7 +193,7 @@ describe('the semi-sync set', () => {
     expect(proposedChanges(report(state, 3, 1))).toEqual(['close']);
   });
 
-  it('is closed after pending writes time out when semi-sync is disabled', () => {
+  it('is cleared after pending writes time out when semi-sync is disabled', () => {
     const state = leader(sets);
     produce(state, { acks: 'semi-sync' });
     expect(proposedChanges(applyInput(state, committed(1, sets, { semiSyncReplicas: 0 })))).toEqual(
@@ -208,7 +208,7 @@ describe('the semi-sync set', () => {
     ]);
   });
 
-  it('is not opened for pending writes once semi-sync is disabled', () => {
+  it('is not created for pending writes once semi-sync is disabled', () => {
     const state = leader();
     produce(state, { acks: 'semi-sync' });
     expect(proposedChanges(applyInput(state, committed(2, {}, { semiSyncReplicas: 0 })))).toEqual(
@@ -219,13 +219,13 @@ describe('the semi-sync set', () => {
   it.each([
     ['has grown', nodes(1, 2, 3)],
     ['has had a member replaced', nodes(1, 3)],
-  ])('is settled when the ISR %s', (_how, isr) => {
+  ])('is reset to the ISR when the ISR %s', (_how, isr) => {
     const state = leader({ isr: nodes(1, 2), semiSyncMembers: nodes(1, 2) });
     applyInput(state, committed(2, { isr, semiSyncMembers: nodes(1, 2) }));
     expect(proposedChanges(report(state, 3, 0))).toEqual(['settle']);
   });
 
-  it('requires a raised k while its proposal is undecided, even if k was lowered again', () => {
+  it('keeps requiring a raised semi.sync.replicas that may still commit, even if it was lowered again', () => {
     const state = leader(sets);
     for (const member of [2, 3]) report(state, member, 0);
     expect(proposedChanges(applyInput(state, committed(1, sets, { semiSyncReplicas: 3 })))).toEqual(
@@ -239,7 +239,7 @@ describe('the semi-sync set', () => {
   });
 });
 
-describe('semi-sync degradation', () => {
+describe('degrading acks=semi-sync to acks=leader', () => {
   const sets = { semiSyncMembers: nodes(1, 2, 3) };
 
   function waiting() {
@@ -285,14 +285,14 @@ describe('semi-sync degradation', () => {
     expect(tick(waiting(), 1_000)).toEqual([]);
   });
 
-  it('does not degrade without the lease', () => {
+  it('does not degrade after the broker lease has expired', () => {
     const state = waiting();
     stored(state, 1);
     applyInput(state, { kind: 'lease', isHeld: false });
     expect(tick(state, 1_000)).toEqual([]);
   });
 
-  it('never degrades a write that arrives after the topic was set to fail', () => {
+  it('never degrades a write that arrives after the topic was configured to fail on timeout', () => {
     const state = waiting();
     stored(state, 1);
     tick(state, 1_000);
@@ -311,7 +311,7 @@ describe('semi-sync degradation', () => {
     expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
   });
 
-  it('recovers after the set was closed, so that the next write waits for a follower', () => {
+  it('waits for a follower again after the unused semi-sync set was cleared', () => {
     const state = waiting();
     stored(state, 1);
     tick(state, 1_000);
@@ -322,7 +322,7 @@ describe('semi-sync degradation', () => {
     expect(replies(stored(state, 2))).toEqual([]);
   });
 
-  it('stays degraded until the set is committed, even if followers have caught up', () => {
+  it('stays degraded until the controller commits the semi-sync set, even if followers have caught up', () => {
     const state = leader({}, { semiSyncOnTimeout: 'degrade' });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);

@@ -64,12 +64,13 @@ function describeInput<Kind extends Input>(
   otherFields: Record<string, Partial<NoInfer<Kind>>>,
   otherStates: Record<string, StateFactory> = {},
 ): void {
-  describe(`step with a ${input.kind} input`, () => {
-    it('applies a current one', () => expect(hasEffect(makeState, input)).toBe(true));
-    it.each(Object.entries(otherFields))('ignores one %s', (_how, fields) =>
+  describe(`replica state machine given a ${input.kind} input`, () => {
+    it('applies the input when it is up to date', () =>
+      expect(hasEffect(makeState, input)).toBe(true));
+    it.each(Object.entries(otherFields))('ignores an input %s', (_how, fields) =>
       expect(hasEffect(makeState, { ...input, ...fields })).toBe(false),
     );
-    it.each(Object.entries(otherStates))('ignores it when the replica is %s', (_how, make) =>
+    it.each(Object.entries(otherStates))('ignores the input when the replica is %s', (_how, make) =>
       expect(hasEffect(make, input)).toBe(false),
     );
   });

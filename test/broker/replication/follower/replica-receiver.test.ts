@@ -8,7 +8,7 @@ import { startFollower } from '../support/follower-fixture.ts';
 import { startReplica } from '../support/replica-fixture.ts';
 import { type OpenRequest, type SendFrame, scriptedLeader } from '../support/scripted-leader.ts';
 
-describe('ReplicaReceiver reports and credit', () => {
+describe('follower progress reports and flow control', () => {
   it('sends one report for a batch that is stored quickly', async () => {
     const { world, reports, sendBatch } = await startFollower();
     sendBatch(0);
@@ -24,7 +24,7 @@ describe('ReplicaReceiver reports and credit', () => {
     expect(reports).toEqual([{ logEnd: 1, storedEnd: 0 }]);
   });
 
-  it('returns stream credit except while the disk is far behind', async () => {
+  it("lets the leader send more unless the follower's disk is far behind", async () => {
     const { world, leader, sendBatch } = await startFollower();
     const first = sendBatch(0);
     expect(leader.seen.creditBytes).toBe(first);
@@ -38,7 +38,7 @@ describe('ReplicaReceiver reports and credit', () => {
   });
 });
 
-describe('ReplicaReceiver on a slow disk', () => {
+describe('follower on a slow disk', () => {
   const records = 6;
 
   /** Sends every record that the follower lacks at once, one 1,200-byte batch per frame. */
@@ -71,7 +71,7 @@ describe('ReplicaReceiver on a slow disk', () => {
   });
 });
 
-describe('ReplicaReceiver record deletions', () => {
+describe('follower record deletions', () => {
   async function withRecords() {
     const follower = await startFollower();
     const { world, sendBatch } = follower;
@@ -125,7 +125,7 @@ describe('ReplicaReceiver record deletions', () => {
     expect(driver.state.log.start).toBe(60);
   });
 
-  it('accepts a log start offset that is covered only by the high watermark sent with it', async () => {
+  it('applies a log start offset above its old high watermark when a new high watermark arrives with it', async () => {
     const starts: unknown[] = [];
     const endpoint = scriptedLeader(
       ({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
@@ -151,7 +151,7 @@ describe('ReplicaReceiver record deletions', () => {
   });
 });
 
-describe('ReplicaReceiver with invalid frames (rule F25)', () => {
+describe('follower with invalid frames', () => {
   type Follower = Awaited<ReturnType<typeof startFollower>>;
 
   const unreadable = Buffer.of(0x0a, 0x7f);

@@ -20,10 +20,10 @@ import { metadata, nodes } from '../core/builders.ts';
 import { batchBytes, createFeed, follower, rate, readMs } from '../support/feed-fixture.ts';
 import { startLeaderWithLinks } from '../support/leader-fixture.ts';
 
-describe('FollowerFeed flow control and errors', () => {
+describe('leader-side replication flow control and errors', () => {
   const mebibyte = 2 ** 20;
 
-  it('sends at most one window of unreported bytes, and more as reports arrive', async () => {
+  it('sends at most one flow-control window beyond what the follower has confirmed', async () => {
     const { world, dial, produce } = await startLeaderWithLinks({ reserveBytes: 0 });
     const link = dial(3);
     link.open({ incarnation: 3, stream: 2, logEnd: 1 });
@@ -82,7 +82,7 @@ describe('FollowerFeed flow control and errors', () => {
     expect(sent).toEqual([0, 1]);
   });
 
-  it('does not retain the produce request of every small batch while the link is stalled', async () => {
+  it('does not keep a whole produce request in memory per small batch while the follower is stalled', async () => {
     const { world, dial, produce } = await startLeaderWithLinks();
     const { frames, open, stall } = dial(2);
     open({ incarnation: 2, stream: 2, logEnd: 1 });
@@ -98,13 +98,13 @@ describe('FollowerFeed flow control and errors', () => {
   });
 });
 
-describe('FollowerFeed with a follower behind in many partitions', () => {
+describe('leader-side replication with a follower behind in many partitions', () => {
   const partitions = 200;
   const lengths = Array.from({ length: partitions }, () => 2);
   const oneBatch = batch({ baseOffset: 0, payload: batchBytes }).length;
   const isThrottled = (): boolean => false;
 
-  it('limits disk reads while the stream has no credit, and sends everything once it has', async () => {
+  it('limits disk reads while flow control has paused the stream', async () => {
     const time = new VirtualTime();
     const { bytesUntil, feed, link, disk } = createFeed(time, isThrottled, lengths, () => true);
     await time.advance(3 * readMs);
@@ -170,7 +170,7 @@ describe('FollowerFeed with a follower behind in many partitions', () => {
   });
 });
 
-describe('FollowerFeed reassignment throttle', () => {
+describe('leader-side replication reassignment throttle', () => {
   it('leaves no timer that would keep a stopped node alive', () => {
     const time = new VirtualTime();
     const throttle = new TokenBucket(time.clock, 1);
@@ -229,7 +229,7 @@ describe('FollowerFeed reassignment throttle', () => {
   });
 });
 
-describe('FollowerFeed with an open request that arrives before the election result', () => {
+describe("a follower's replication request that arrives before the election result", () => {
   /** Node 1 still sees the election for epoch 2 as open when node 3 opens a stream. */
   async function openedDuringElection(epoch: number) {
     const { world, driver, dial } = await startLeaderWithLinks();
@@ -305,7 +305,7 @@ describe('FollowerFeed with an open request that arrives before the election res
   });
 });
 
-describe('FollowerFeed with a stale link from a restarted follower', () => {
+describe('leader-side replication with a stale link from a restarted follower', () => {
   const follower = 3;
 
   /** A leader with links from two incarnations of one follower, both using stream number 1. */
@@ -352,7 +352,7 @@ describe('FollowerFeed with a stale link from a restarted follower', () => {
   });
 });
 
-describe('FollowerFeed after a record deletion', () => {
+describe('leader-side replication after a record deletion', () => {
   it('sends the log start offset to a returning follower on an idle partition', async () => {
     const { world, driver, produce, commit, dial } = await startLeaderWithLinks();
     for (let n = 0; n < 3; n++) await produce();
@@ -397,7 +397,7 @@ describe('FollowerFeed after a record deletion', () => {
   });
 });
 
-describe('FollowerFeed when records are deleted during a disk read', () => {
+describe('leader-side replication when records are deleted during a disk read', () => {
   /** Everything is deleted while the first batch for the follower's first stream is being read. */
   async function deleteDuringRead() {
     const leader = await startLeaderWithLinks({ tailCacheBytes: 0 });
@@ -418,7 +418,7 @@ describe('FollowerFeed when records are deleted during a disk read', () => {
     return { ...leader, ...follower, resume };
   }
 
-  it('rejects the stream even when there is nothing else to send', async () => {
+  it('fails the replication stream even when there is nothing else to send', async () => {
     const { frames, resume } = await deleteDuringRead();
     await resume();
     const responses = frames.flatMap(({ opened }) => opened);

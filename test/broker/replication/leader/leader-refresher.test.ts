@@ -58,8 +58,8 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
   return { world, manager, proposing, accept };
 }
 
-describe('LeaderRefresher', () => {
-  it('proposes a returning broker in batches, each after the responses to the previous one', async () => {
+describe('adding a returning broker to many ISRs', () => {
+  it('sends the next batch of ISR expansions only after the previous one has completed', async () => {
     const { world, manager, proposing, accept } = await leadingAll(() => [2, 1]);
     const batchSizes: number[] = [];
     for (let round = 0; round < 4; round++) {
@@ -71,7 +71,7 @@ describe('LeaderRefresher', () => {
     manager.stop();
   });
 
-  it('refreshes a partition below min ISR without waiting for its batch', async () => {
+  it('expands the ISR of a partition below min ISR ahead of the others', async () => {
     const last = count - 1;
     const { manager, proposing } = await leadingAll((partition) =>
       partition === last ? [2] : [2, 1],

@@ -151,7 +151,7 @@ describe('compaction of a deleted key', () => {
     ]);
   });
 
-  it('postpones the tombstone while the last pass ended in a segment that is now too young', async () => {
+  it('keeps the tombstone when the previous pass stopped in a segment within the minimum compaction lag', async () => {
     await put({ key: 'gone', value: null });
     await put({ key: 'long', value: 'v'.repeat(250) });
     const timestamp = world.clock.wall();

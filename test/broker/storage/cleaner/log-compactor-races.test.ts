@@ -53,7 +53,7 @@ function compact(world: LogWorld): ReturnType<LogWorld['directory']['compact']> 
 }
 
 describe('compaction concurrent with other operations', () => {
-  it('does not let a read that overlaps a swap cache a stale position', async () => {
+  it('does not let a read that overlaps a segment replacement cache a stale file position', async () => {
     const world = await singleKeyLog(20);
     let reads = 0;
     const hanging = world.disk.faults.add(
@@ -182,7 +182,7 @@ describe('compaction concurrent with other operations', () => {
     expect(batch?.records).toMatchObject([{ offset: 10, key: 'k', value: null }]);
   });
 
-  it("keeps a tombstone until the request after the one that removed its key's records", async () => {
+  it("keeps a tombstone for one more compaction run after its key's records are removed", async () => {
     const world = await singleKeyLog(10);
     const log = world.log();
     const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };

@@ -223,7 +223,7 @@ describe('log compaction', () => {
     expectNoGaps(await readAll());
   });
 
-  it('stops when the throttle closes and leaves a valid log', async () => {
+  it('leaves a valid log when it is stopped midway', async () => {
     await putMany(60, 2);
     log.setHighWatermark(log.logEndOffset);
     const throttle = new TokenBucket(world.clock, 1000);

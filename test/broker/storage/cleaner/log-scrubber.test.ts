@@ -55,7 +55,7 @@ async function scrubWithoutSegment(index: number | undefined) {
   return (await world.run(world.directory.scrub(keyOf(0), throttle)))?.damage;
 }
 
-describe('LogScrubber', () => {
+describe('background corruption scan', () => {
   it('reads intact segments and reports no damage', async () => {
     const world = await tenBatches();
     const report = await world.run(scrub(world, 1e9));
@@ -135,7 +135,7 @@ describe('LogScrubber', () => {
     expect((await world.run(scrub(world, 1e9)))?.damage).toBeUndefined();
   });
 
-  it('confirms damage unthrottled and without blocking appends', async () => {
+  it('rechecks suspected corruption at full speed without blocking appends', async () => {
     const world = await tenBatches();
     corruptSecondSegment(world);
     const log = world.log();
@@ -189,7 +189,7 @@ describe('missing segment files', () => {
   it.each([
     ['the oldest segment', 0, 0],
     ['a segment in the middle', 2, 2],
-  ])('are reported by the scrubber when %s is missing', async (_what, at, lostFrom) => {
+  ])('are reported by the corruption scan when %s is missing', async (_what, at, lostFrom) => {
     expect(await scrubWithoutSegment(at)).toMatchObject({ at: lostFrom });
   });
 

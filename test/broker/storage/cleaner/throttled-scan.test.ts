@@ -41,8 +41,8 @@ async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
   return { segment, options, map, built };
 }
 
-describe('scanThrottled', () => {
-  it('splits slow visits into time-limited steps and visits each batch once', async () => {
+describe('throttled segment scan', () => {
+  it('visits each batch once when slow processing is split into time slices', async () => {
     const handles = new HandlePool(new MemoryDisk().mount(), 10);
     const batches = [0, 1, 2, 3, 4].map((baseOffset) =>
       keyedBatch({ baseOffset }, [{ key: 'k', value: 'v' }]),
@@ -83,7 +83,7 @@ describe('scanThrottled', () => {
     );
   });
 
-  it('reports the offset map as stopped when the throttle closes within a batch', async () => {
+  it('stops building the offset map when cancelled in the middle of a batch', async () => {
     const { built, map } = await buildMapSlowly((throttle) => throttle.close());
     expect(built).toEqual({ kind: 'stopped' });
     expect(map.size).toBeLessThan(3_000);

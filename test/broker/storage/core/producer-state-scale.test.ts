@@ -42,7 +42,7 @@ describe('ProducerState with many producers', () => {
     }
   });
 
-  it('keeps the batches of a packed producer that writes again, and evicts it later', () => {
+  it('still detects duplicates of a long-idle producer that writes again', () => {
     const state = fullState();
     state.apply(sent(1, 1), 0);
     for (const id of [2 ** 32, 2 ** 32 + 2]) state.apply(sent(id), 0);
@@ -69,7 +69,7 @@ describe('ProducerState with many producers', () => {
     expect(encodeProducers(state.snapshot(0))).toEqual(encodeProducers(alone.snapshot(0)));
   });
 
-  it("does not pin a slab of Node's buffer pool after repacking", () => {
+  it("does not pin a slab of Node's buffer pool after rebuilding its producer table", () => {
     const before = liveBufferBytes();
     const states = Array.from({ length: 1_000 }, () => {
       const first = new ProducerState(settings);

@@ -12,7 +12,7 @@ describe('ProducerState', () => {
     maxTimestamp,
   });
 
-  it('returns the original offset for the last five batches and rejects gaps', () => {
+  it("detects a duplicate of any of a producer's last five batches, and rejects sequence gaps", () => {
     const state = new ProducerState(settings);
     for (let at = 0; at < 7; at++) state.apply(sent(at * 5, at * 5), 0);
     for (let at = 2; at < 7; at++) {

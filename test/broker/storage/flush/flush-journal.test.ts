@@ -83,7 +83,7 @@ async function aboutToRoll() {
   return { world, appendRound };
 }
 
-describe('flush journal with many busy logs', () => {
+describe('write-ahead journal with many busy logs', () => {
   it.each(seeds)('stores every accepted batch under memory pressure (seed %i)', async (seed) => {
     const world = await appendRandomly(seed);
     const lagging = Array.from({ length: logCount }, (_, partition) => world.log(partition))
@@ -94,7 +94,7 @@ describe('flush journal with many busy logs', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('journals each batch only once, even with write-behind', async () => {
+  it('journals each batch only once when its segment write is deferred', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 0 };
     await world.start();
@@ -125,7 +125,7 @@ describe('flush journal with many busy logs', () => {
     expect(bytes.journal).toBeLessThan(1.15 * accepted);
   });
 
-  it('does not retain whole request buffers for small batches that await write-behind', async () => {
+  it('does not retain whole request buffers for small batches that await their segment write', async () => {
     const world = new LogWorld();
     const maxUnstoredBytes = 1024 * 1024;
     world.limits = { maxUnstoredBytes };
@@ -151,7 +151,7 @@ describe('flush journal with many busy logs', () => {
     expect(Buffer.concat(buffers)).toEqual(Buffer.concat(sent));
   });
 
-  it('stores new batches while a slow write-behind is in flight', async () => {
+  it('stores new batches while a slow segment write is in flight', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 0, maxWriteBehindBytes: 10_000 };
     await world.start();
@@ -208,7 +208,7 @@ describe('flush journal with many busy logs', () => {
   });
 });
 
-describe('flush journal on a full or failing disk', () => {
+describe('write-ahead journal on a full or failing disk', () => {
   it('retries the segment write of journaled batches and rejects appends meanwhile', async () => {
     const world = await journaledLogs();
     const full = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
@@ -272,7 +272,7 @@ describe('flush journal on a full or failing disk', () => {
     expect(world.log(0).logEndOffset).toBe(3);
   });
 
-  it('keeps a batch whose segment write failed, however long the rollback takes', async () => {
+  it('keeps a batch whose segment write failed, however long undoing the partial write takes', async () => {
     const world = await journaledLogs({ journalFileBytes: 16_384, maxJournalFiles: 2 });
     const firstLogFile = onPath(/-0\/.*\.log$/);
     world.disk.faults.add(allOf(onOperation('write'), firstLogFile), failWith('EIO'));
@@ -324,7 +324,7 @@ describe('flush journal on a full or failing disk', () => {
     ).toHaveLength(logCount);
   });
 
-  it('does not redo a discarded batch over one that was stored later', async () => {
+  it('does not replay a discarded batch over one that was stored later', async () => {
     const world = await journaledLogs();
     const log = world.log(0);
     await world.run(log.flush());
@@ -356,7 +356,7 @@ describe('flush journal on a full or failing disk', () => {
     expect((await world.run(Promise.resolve(read))).buffers).toEqual([later]);
   });
 
-  it('fails startup with DISK_FULL until there is space for the redo', async () => {
+  it('fails startup with DISK_FULL until there is space to replay the journal', async () => {
     const world = await journaledLogs();
     appendToAll(world, 2, 100);
     await world.settle(5);
@@ -373,7 +373,7 @@ describe('flush journal on a full or failing disk', () => {
   });
 });
 
-describe('flush journal when a segment is due to roll', () => {
+describe('write-ahead journal when a segment is due to roll', () => {
   it('keeps a batch in the segment that an in-flight journal block refers to', async () => {
     const { world, appendRound } = await aboutToRoll();
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.journal$/)), hang);

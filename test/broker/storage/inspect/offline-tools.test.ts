@@ -127,7 +127,7 @@ describe('verifyLogs', () => {
     expect(faults).toMatchObject([{ reason: 'the log metadata is corrupt' }]);
   });
 
-  it('reports a partial batch past the stored end as a torn tail, not a problem', async () => {
+  it('reports a partial batch past the stored end offset as a torn tail, not a problem', async () => {
     const world = await stoppedNode();
     const last = `${path}/${(await world.run(world.disk.mount(world.time.clock).list(path))).at(-1)}`;
     const half = batch({ baseOffset: 60, payload: 200, epoch: 3 }).subarray(0, 100);

@@ -25,7 +25,7 @@ async function countLoadsOnAppend(world: LogWorld): Promise<number> {
 }
 
 describe('Checkpointer with 1,000 low-traffic logs', () => {
-  it('writes journaled batches during a short pause, without flushing or unloading', async () => {
+  it('writes journaled batches to their segments without an fsync when traffic pauses briefly', async () => {
     const world = await activeLogs();
     const unstored = () => keys.some(({ partition }) => world.log(partition).unstoredBytes > 0);
     expect(unstored()).toBe(true);

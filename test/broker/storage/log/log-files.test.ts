@@ -157,7 +157,7 @@ describe('loading an idle log', () => {
     ['read', (log) => log.read({ from: offset(2), maxBytes: 1, upTo: offset(3) })],
     ['truncation', (log) => log.truncateTo(offset(3), { keepCopy: false })],
   ])(
-    'fails a %s if the last segment is missing, and has the next startup recover the log',
+    'fails a %s when the last segment is missing, until a restart recovers the log',
     async (_, use) => {
       const world = new LogWorld();
       world.config = { ...world.config, segmentBytes: 1000 };
@@ -185,7 +185,7 @@ describe('loading an idle log', () => {
     expect(lookups).toEqual(['list', 'stat']);
   });
 
-  it('appends without any read, and reads any offset with few', async () => {
+  it('does not scan the segment in order to append or to find an offset', async () => {
     const world = await unloadedLogs();
     const reads = countReads(world);
     await append(world, [100]);
@@ -231,7 +231,7 @@ describe('loading a log on disk errors', () => {
     expect(await truncate()).toBe(2);
   });
 
-  it('does not start a third load when a retry overlaps an unload', async () => {
+  it('does not load the log again when a retried load overlaps an unload', async () => {
     const world = await failFirstLoad();
     const lists = world.disk.faults.add(onOperation('list'), slowBy(100));
     const retry = world

@@ -221,7 +221,7 @@ describe('LogReader leader epoch check', () => {
     },
   );
 
-  it('also covers a batch that straddles the log start offset, as does the scrubber', async () => {
+  it('also covers a batch that straddles the log start offset, as does the corruption scan', async () => {
     const { world, log, read, flipEpoch } = await threeEpochs();
     log.setHighWatermark(offset(30));
     await world.run(log.deleteRecords(offset(15)));
@@ -303,7 +303,7 @@ describe('LogReader read-ahead', () => {
     await expect(readAndSettle(world, 4)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
   });
 
-  it('frees the budget held for departed readers even if the log stays loaded', async () => {
+  it('frees data prefetched for readers that have gone, even if the log stays loaded', async () => {
     const world = await uncachedLog(72);
     // Four chunks of 4 MiB use up the node's read-ahead budget.
     for (const from of [0, 2, 4, 6]) {

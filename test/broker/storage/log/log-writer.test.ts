@@ -74,7 +74,7 @@ describe('LogWriter on disk errors', () => {
     expect((await readContent(world)).subarray(-second.length).equals(second)).toBe(true);
   });
 
-  it('removes a partial write on a full disk, reports DISK_FULL and resumes once there is space', async () => {
+  it('rolls back a partial write on a full disk, so that appends can resume later', async () => {
     const { world, log, failures } = await logWithFiveRecords();
     const before = await readContent(world);
     world.disk.capacityBytes = world.disk.usedBytes + 300;
@@ -206,8 +206,8 @@ describe('LogWriter on disk errors', () => {
   });
 });
 
-describe('metadata commits', () => {
-  it('are fatal when they fail', async () => {
+describe('writes of log metadata', () => {
+  it('cause a fatal storage error when they fail', async () => {
     const { world, log } = await logWithFiveRecords();
     world.stores.faults.add(onOperation('commit'), { kind: 'fail', errno: 'EIO' });
     await expect(world.run(log.deleteRecords(offset(0)))).resolves.toBe(0);

@@ -259,7 +259,7 @@ describe('PartitionLog.deleteRecords', () => {
     },
   );
 
-  it('treats a failed directory sync as fatal (rule B5.2)', async () => {
+  it('treats a failed directory sync as fatal', async () => {
     const world = await eightSegments();
     world.disk.faults.add(onOperation('sync-directory'), failWith('EIO'));
     await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('EIO');
@@ -292,7 +292,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('fails only those coalesced deletions that reach past the written records', async () => {
+  it('fails only the concurrent deletions that include records not yet written to a segment', async () => {
     const world = await logsOnFullDisk();
     const deletions = [6, 10, 9, 7].map((to) => world.log().deleteRecords(offset(to)));
     expect(await world.run(Promise.allSettled(deletions))).toMatchObject([
@@ -351,7 +351,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
     ['deleted', (world: LogWorld) => world.directory.delete([keyOf(18), keyOf(19)])],
     ['truncated', (world: LogWorld) => world.log(18).truncateTo(offset(2), { keepCopy: false })],
   ] as const)(
-    'can shut down after the log that a full journal was waiting for is %s',
+    'shuts down after the log whose unwritten batches filled the journal is %s',
     async (_, drop) => {
       const world = await journaledLogs({ count: 3, payload: 100 });
       const diskFull = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));

@@ -176,7 +176,7 @@ describe('PartitionLog.truncateTo on disk errors', () => {
     expect(log.storedEnd).toBe(2);
   });
 
-  it('keeps rejecting appends after it fails, until an earlier failed write is repaired', async () => {
+  it('keeps rejecting appends after a failed truncation until an earlier partial write is rolled back', async () => {
     const world = new LogWorld();
     await world.start();
     const log = await world.create();
@@ -217,7 +217,7 @@ describe('PartitionLog.truncateTo on disk errors', () => {
     },
   );
 
-  it('completes even if the producer replay fails', async () => {
+  it('completes even if rebuilding producer state fails', async () => {
     const world = new LogWorld();
     world.config = { ...world.config, segmentBytes: 300 };
     await world.start();
@@ -243,7 +243,7 @@ describe('PartitionLog.truncateTo on disk errors', () => {
 });
 
 describe('PartitionLog.truncateTo with keepCopy', () => {
-  it('makes the copy durable', async () => {
+  it('durably backs up the truncated records', async () => {
     const world = new LogWorld();
     await world.start();
     await world.appendSingly(await world.create(), 2, 100);
@@ -253,7 +253,7 @@ describe('PartitionLog.truncateTo with keepCopy', () => {
     expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
   });
 
-  it('makes the copy durable when another log has created the folder but not yet synced it', async () => {
+  it('makes the backup durable when another log has created the folder but not yet synced it', async () => {
     const world = new LogWorld();
     await world.start();
     for (const partition of [0, 1]) await world.appendSingly(await world.create(partition), 2, 100);

@@ -169,7 +169,7 @@ describe('PartitionLog.checkSequence', () => {
     expect(world.log().checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
   });
 
-  it('remembers a batch appended between a truncation and a queued producer replay', async () => {
+  it('remembers a batch appended between a truncation and a queued rebuild of producer state', async () => {
     const world = new LogWorld();
     await world.start();
     (await world.create()).append([0, 1, 2].map((at) => batch(sent(at))));
@@ -190,7 +190,7 @@ describe('PartitionLog.checkSequence', () => {
     expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
   });
 
-  it('does not fall back to a snapshot that is followed by deleted batches after a truncation', async () => {
+  it('does not rebuild producer state after a truncation from a snapshot whose following batches were deleted', async () => {
     const world = new LogWorld();
     world.config = { ...world.config, segmentBytes: 300 };
     await world.start();

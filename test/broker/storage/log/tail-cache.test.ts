@@ -8,8 +8,8 @@ function push(tail: LogTail, baseOffset: number): void {
   tail.markWritten(baseOffset + 1);
 }
 
-describe('TailCache', () => {
-  it('does not accumulate eviction slots for removed batches', () => {
+describe('cache of recently appended batches', () => {
+  it('does not leak eviction queue entries for removed batches', () => {
     const cache = new TailCache(1_000_000);
     const longLived = new LogTail(cache);
     for (let round = 0; round < 10_000; round++) {
@@ -24,7 +24,7 @@ describe('TailCache', () => {
     expect(longLived.contains(0) && longLived.contains(99)).toBe(true);
   });
 
-  it('evicts the oldest batches first, also after purging stale slots', () => {
+  it('still evicts the oldest batches first after its eviction queue is compacted', () => {
     const cache = new TailCache(1_000);
     const [first, second] = [new LogTail(cache), new LogTail(cache)];
     for (let round = 0; round < 2_000; round++) {
@@ -42,7 +42,7 @@ describe('TailCache', () => {
     ]);
   });
 
-  it('limits the number of small batches, since each may pin a pool slab', () => {
+  it('limits the number of small batches, since each may pin a larger pooled buffer', () => {
     const budget = 8 * 1024 * 1024;
     const tail = new LogTail(new TailCache(budget));
     for (let at = 0; at < 50_000; at++) push(tail, at);

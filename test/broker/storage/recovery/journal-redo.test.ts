@@ -98,8 +98,8 @@ async function crashWithForgedBlock(forgedBlock: Buffer): Promise<LogWorld> {
   return world;
 }
 
-describe('redoJournal', () => {
-  it('skips one sequence after the last valid block, which a torn block may have used', async () => {
+describe('write-ahead journal replay', () => {
+  it('does not reuse the sequence number that a partly written last block may have had', async () => {
     const { result } = await redo(Buffer.concat([block(1), block(2)]));
     expect(result).toMatchObject({ nextSequence: 4, isDamaged: false });
   });
@@ -125,13 +125,13 @@ describe('redoJournal', () => {
     );
   });
 
-  it('ignores a later valid block whose sequence is beyond the capacity of the ring', async () => {
+  it('ignores a block whose sequence number is too far ahead to fit in the journal', async () => {
     const before = [block(1), corruptBlock(2)];
     expect((await redo(Buffer.concat([...before, block(65_537)]))).result.isDamaged).toBe(true);
     expect((await redo(Buffer.concat([...before, block(65_538)]))).result.isDamaged).toBe(false);
   });
 
-  it('skips past every sequence in the ring after damage', async () => {
+  it('continues above every sequence number the journal could hold after finding corruption', async () => {
     const { result } = await redo(Buffer.concat([block(1), corruptBlock(2), block(90)]));
     expect(result.isDamaged).toBe(true);
     expect(result.nextSequence).toBeGreaterThan(91);
@@ -153,7 +153,7 @@ describe('redoJournal', () => {
   });
 });
 
-describe('journal redo at startup', () => {
+describe('journal replay at startup', () => {
   it('keeps later appends to a log that was created while a torn block was being written', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 0, checkpointMs: 1_000_000 };

@@ -36,7 +36,7 @@ async function createWorld(segmentBytes: number): Promise<LogWorld> {
 }
 
 describe('log recovery', () => {
-  it('copies and truncates corruption above the recovery point, and marks it until cleared', async () => {
+  it('backs up and truncates a corrupt tail above the recovery point, marking the log as damaged', async () => {
     const { world, log } = await logWithFiveRecords();
     log.append([batch({ baseOffset: 5, payload: 300 }), batch({ baseOffset: 6, payload: 300 })]);
     await world.settle();
@@ -104,7 +104,7 @@ describe('log recovery', () => {
     expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: count }]);
   });
 
-  it('marks a log as damaged when it ends below the offset at which its epoch was verified', async () => {
+  it('marks a log as damaged when it is shorter than when it last matched the leader', async () => {
     const log = await recoverBelowVerifiedEnd();
     expect(log.damage?.at).toBe(2);
     expect(log.verifiedEpoch).toBeLessThan(7);

@@ -243,7 +243,7 @@ describe('unsynced changes of a killed process, followed by a power loss', () =>
     ['content', allOf(onOperation('sync'), onPath(/\.bytes$/))],
     ['directory entry', allOf(onOperation('sync-directory'), onPath(/kept$/))],
   ])(
-    "do not lose the scrubber's copy of corrupt bytes whose %s was not synced",
+    "do not lose the corruption scan's copy of corrupt bytes whose %s was not synced",
     async (_, atFlush) => {
       const world = await twoSegments();
       await world.stop();
@@ -307,7 +307,7 @@ describe('storage startup with missing files', () => {
     expect(world.directory.damagedLogs()).toEqual(keys);
   });
 
-  it('marks a log as damaged even if an earlier log with its key was quarantined', async () => {
+  it('marks a log as damaged even if an earlier log of the same partition was quarantined', async () => {
     const world = await afterCleanShutdown();
     await world.start();
     await world.run(world.directory.quarantine(keyOf(0)));
@@ -320,7 +320,7 @@ describe('storage startup with missing files', () => {
     expect(world.directory.damagedLogs()).toEqual([]);
   });
 
-  it('marks an active log as damaged even though the redo recreates its folder', async () => {
+  it('marks an active log as damaged even though journal replay recreates its folder', async () => {
     const world = await afterCrash();
     await removeLogFolder(world, 0);
     await world.start();

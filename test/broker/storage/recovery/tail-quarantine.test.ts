@@ -3,7 +3,7 @@ import { offset } from '../../../../proto/model/offset.ts';
 import { batch } from '../batches.ts';
 import { LogWorld } from '../log-world.ts';
 
-describe('TailQuarantine', () => {
+describe('backup of a truncated log tail', () => {
   const batchBytes = batch({ baseOffset: 0, payload: 100 }).length;
 
   /**

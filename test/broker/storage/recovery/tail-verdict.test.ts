@@ -29,7 +29,7 @@ async function crashWithValue(value: Buffer): Promise<LogWorld> {
   return world;
 }
 
-describe('tail classification when record values resemble batches', () => {
+describe('telling a torn write from corruption when record values resemble batches', () => {
   it.each([
     ['a few fake headers', 'torn', fakeHeaders(10)],
     ['more fake headers than can be checked', 'damaged', fakeHeaders(3_000)],

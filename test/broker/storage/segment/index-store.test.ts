@@ -126,7 +126,7 @@ describe('persisted segment indexes', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('let a timestamp lookup skip many segments unread, yielding to the event loop', async () => {
+  it('let a timestamp lookup skip segments without reading them', async () => {
     const world = await unloadedLog();
     world.log().configure({ ...world.config, segmentBytes: 100 });
     await append(world, Array<number>(300).fill(100));

@@ -55,7 +55,7 @@ async function expectIntact(world: LogWorld): Promise<void> {
   expect(leftovers).toEqual([]);
 }
 
-describe('segment swap', () => {
+describe('replacing segments after compaction', () => {
   it.each([
     ['kill', 0],
     ['drop', 0],

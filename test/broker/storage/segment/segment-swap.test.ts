@@ -43,7 +43,7 @@ async function readKeys(world: LogWorld): Promise<unknown[]> {
   return batches.flatMap(({ records }) => records.map(({ key }) => key));
 }
 
-describe('segment swap after a kill left its rename unsynced', () => {
+describe('replacing compacted segments after a crash before the rename was synced', () => {
   it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     'deletes no segment before the swap file is durable (seed %i)',
     async (seed) => {

@@ -33,7 +33,7 @@ async function logWithBadSector(file = '02.log'): Promise<LogWorld> {
 }
 
 describe('an unreadable disk sector', () => {
-  it('is found by the scrubber, and the log can be truncated there and refilled', async () => {
+  it('can be truncated away and rewritten once the corruption scan finds it', async () => {
     const world = await logWithBadSector();
     const found = await world.run(
       world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)),
@@ -65,7 +65,7 @@ describe('an unreadable disk sector', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('below the recovery point is left to the scrubber by crash recovery', async () => {
+  it('does not make crash recovery truncate the log if it is below the recovery point', async () => {
     const world = await logWithBadSector('08.log');
     world.log().append([batch({ baseOffset: 10, payload: 100 })]);
     await world.settle();
@@ -77,7 +77,7 @@ describe('an unreadable disk sector', () => {
     expect(found?.damage).toMatchObject({ at: 9 });
   });
 
-  it('makes recovery truncate the log if the producer replay has to read it', async () => {
+  it('makes recovery truncate the log if rebuilding producer state has to read it', async () => {
     const world = await logWithBadSector('08.log');
     world.log().append([batch({ baseOffset: 10 })]);
     const flushed = world.log().flush();
@@ -106,7 +106,7 @@ describe('an unreadable disk sector', () => {
     await expect(lookup).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
   });
 
-  it('fails a truncation of an unmarked log instead of truncating further back', async () => {
+  it('fails a truncation into that sector unless the log is already marked as damaged', async () => {
     const world = await logWithBadSector();
     world.log().setHighWatermark(offset(2));
     // Offset 3 is in the unreadable batch, so its position cannot be determined.
@@ -127,7 +127,7 @@ describe('an unreadable disk sector', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('above the recovery point makes recovery copy the readable rest and mark the damage', async () => {
+  it('makes recovery back up the readable data and mark the log as damaged if above the recovery point', async () => {
     const world = new LogWorld();
     await world.start();
     await world.appendSingly(await world.create(), 4, 6000);

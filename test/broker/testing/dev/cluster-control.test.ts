@@ -58,7 +58,7 @@ describe('ProcessControl', () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  it('keeps the links to a slowed peer throttled when a node is healed', async () => {
+  it("keeps the links to a slowed node throttled when another node's faults are cleared", async () => {
     const network = new WatchedNetwork();
     const control = new ProcessControl(nodes, network);
     await control.act(1, 'slow');

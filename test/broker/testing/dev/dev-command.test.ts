@@ -70,7 +70,7 @@ const built = new URL('../../../../dist/broker/testing/dev/layout.js', import.me
 const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;
 
 describe('highwater dev data directory', () => {
-  it('chooses a new layout if the previous start failed to write one', async (context) => {
+  it('starts afresh if the previous start failed to write cluster.json', async (context) => {
     const { root: cwd, dispose } = await scratch();
     context.onTestFinished(dispose);
     const withNoFileSpace = ['-c', 'ulimit -f 0 && exec "$@"', 'sh', process.execPath];

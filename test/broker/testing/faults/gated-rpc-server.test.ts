@@ -5,7 +5,7 @@ import { chat } from '../../../proto/rpc/raw-methods.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 
 describe('gatedRpcServer', () => {
-  it('forwards the send callback of a stream, which disk reads wait for', async () => {
+  it('passes on the callback that signals a stream message was sent', async () => {
     const bed = new MemoryRpcFixture();
     let sentCount = 0;
     gatedRpcServer(bed.server, new InputGate(bed.serverClock)).stream(chat, (stream) => ({

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Journal } from '../../../../controller/events/core/journal.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 
-describe('Journal', () => {
+describe('cluster event history', () => {
   const at = { wallMs: 1, revision: revision(1) };
   const event = (n: number) =>
     ({
@@ -29,7 +29,7 @@ describe('Journal', () => {
     expect(read({ fromSequence: 11 })).toEqual({ events: [], ...behind });
   });
 
-  it('copies another journal incrementally and starts over after diverging', () => {
+  it("restarts an incremental copy of another controller's history when the two diverge", () => {
     const [active, standby] = [new Journal(), new Journal()];
     const all = (journal: Journal) => journal.read({ fromSequence: 0, limit: 100 }).events;
     const follow = (limit: number): void => {
@@ -47,7 +47,7 @@ describe('Journal', () => {
     expect(all(standby)).toEqual(all(active));
   });
 
-  it('copies a journal that has evicted its oldest events', () => {
+  it('copies a history that has evicted its oldest events', () => {
     const [active, standby] = [new Journal(10_000), new Journal()];
     for (let n = 1; n <= 500; n++) active.append([event(n)], at);
     standby.follow(active.read({ fromSequence: 0, limit: 500 }).events);

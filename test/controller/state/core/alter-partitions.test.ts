@@ -158,7 +158,7 @@ describe('AlterPartitions: ISR changes', () => {
     ]);
   });
 
-  it('clears the suspect flag of a replica that rejoins the ISR', () => {
+  it('clears the possible-data-loss flag of a replica that rejoins the ISR', () => {
     const world = worldWithTopic();
     world.restart(2, 2, { storageId: storageId(uuid(999)) });
     expect(world.partition('orders').suspects).toEqual([2]);
@@ -175,14 +175,14 @@ describe('AlterPartitions: ISR changes', () => {
   });
 });
 
-describe('AlterPartitions: semi-sync set', () => {
+describe('AlterPartitions: the semi-sync set (replicas that an election must consult)', () => {
   const members = (world: DecisionWorld) => {
     const { semiSyncMembers, semiSyncReplicas } = world.partition('orders');
     return [semiSyncMembers, semiSyncReplicas];
   };
   const open = { semiSync: 'open', semiSyncReplicas: 2 } as const;
 
-  it('starts as the ISR, keeps replicas that leave it and gains those that join', () => {
+  it('includes every replica that has been in the ISR since the set was created', () => {
     const world = fiveReplicas();
     world.propose(world.proposal('orders', [1, 2, 3]));
     expect(members(world)).toEqual([[], 0]);
@@ -202,7 +202,7 @@ describe('AlterPartitions: semi-sync set', () => {
   });
 
   it.each([1, 5])(
-    'can be opened with replica count %i regardless of the ISR size',
+    'can be created with replica count %i regardless of the ISR size',
     (semiSyncReplicas) => {
       const world = fiveReplicas();
       world.propose(world.proposal('orders', [1, 2, 3]));
@@ -218,7 +218,7 @@ describe('AlterPartitions: semi-sync set', () => {
     expect(members(world)).toEqual([[1, 2, 3, 4, 5], 2]);
   });
 
-  it('shrinks to the ISR when settled and is emptied when closed', () => {
+  it('shrinks to the ISR or is cleared when the leader requests it', () => {
     const world = fiveReplicas();
     world.propose(world.proposal('orders', [1, 2, 3, 4, 5], open));
     world.propose(world.proposal('orders', [1, 2, 3]));
@@ -229,7 +229,7 @@ describe('AlterPartitions: semi-sync set', () => {
     expect(members(world)).toEqual([[], 0]);
   });
 
-  it('can lower but not raise its replica count by being reopened', () => {
+  it('can lower but not raise its required replica count when created again', () => {
     const world = fiveReplicas();
     world.propose(world.proposal('orders', [1, 2, 3, 4, 5], { ...open, semiSyncReplicas: 3 }));
     world.propose(world.proposal('orders', [1, 2, 3, 4, 5], { ...open, semiSyncReplicas: 5 }));
@@ -257,7 +257,7 @@ describe('AlterPartitions: semi-sync set', () => {
     }
   });
 
-  it('cannot be settled on a different ISR of the same size', () => {
+  it('cannot be reset to a different ISR of the same size', () => {
     const world = fiveReplicas();
     world.propose(world.proposal('orders', [1, 2, 3]));
     const proposal = world.proposal('orders', [1, 2, 4], { ...open, semiSync: 'settle' });
@@ -265,14 +265,14 @@ describe('AlterPartitions: semi-sync set', () => {
   });
 });
 
-describe('a leader that yields leadership', () => {
+describe('controller handling a leader that offers to step down', () => {
   /** Leader 1 shrinks the ISR and yields to `successor` (rule B3.20). */
   function yieldTo(successor: number, kept = [1], world = fourBrokers()): DecisionWorld {
     world.propose(world.proposal('orders', kept, { offeredTo: nodeId(successor) }));
     return world;
   }
 
-  it('elects the successor on a tie and keeps the other replicas in the ELR', () => {
+  it('elects the suggested successor when the logs are equal', () => {
     const world = yieldTo(3);
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({ leader: 3, isr: [3], elr: [2, 1] });
@@ -280,7 +280,7 @@ describe('a leader that yields leadership', () => {
     expect(opened?.reason).toBe('broker 1 yields leadership because its followers cannot reach it');
   });
 
-  it('elects the other follower if the successor is late', () => {
+  it('elects the other follower if the successor reports its log too late', () => {
     const world = yieldTo(3);
     for (const id of [1, 2]) world.report('orders', id, 1, 10);
     expect(leaderAfter(world, successorGraceMs)).toBe(2);
@@ -331,7 +331,7 @@ describe('a leader that yields leadership', () => {
     return seconds;
   }
 
-  it('restores leadership with a growing backoff that resets after a quiet period', () => {
+  it('waits longer to restore the preferred leader each time it steps down in quick succession', () => {
     const world = fourBrokers();
     const pauses = Array.from({ length: 8 }, () => secondsUntilBack(world));
     expect(pauses).toEqual([30, 30, 60, 120, 240, 480, 600, 600]);
@@ -339,13 +339,13 @@ describe('a leader that yields leadership', () => {
     expect(secondsUntilBack(world)).toBe(30);
   });
 
-  it('resets the backoff when the broker restarts', () => {
+  it('resets the preferred-leader backoff when the broker restarts', () => {
     const world = fourBrokers();
     for (let times = 0; times < 4; times++) secondsUntilBack(world);
     expect(secondsUntilBack(world, () => world.restart(1, 2))).toBe(30);
   });
 
-  it('avoids the broker that yielded when the new leader shuts down', () => {
+  it('avoids the broker that stepped down when the new leader shuts down', () => {
     const world = yieldTo(2);
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     world.propose(world.proposal('orders', [1, 2, 3]));

@@ -7,7 +7,7 @@ import {
 import { decideDeleteTopic } from '../../../../controller/state/core/topics/topics.ts';
 import { DecisionWorld, rejection } from '../decision-world.ts';
 
-describe('withRequestRecord', () => {
+describe('recording admin responses for idempotent retries', () => {
   it('stores the response in the same change as the decision', () => {
     const world = new DecisionWorld();
     world.createTopic('t');

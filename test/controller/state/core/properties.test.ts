@@ -63,7 +63,7 @@ function plain(image: MetadataImage) {
 }
 
 describe('controller decisions on random request histories', () => {
-  it('preserve the replica set and epoch invariants (S9, S10)', () => {
+  it('preserve the replica set and epoch invariants', () => {
     const reached = new Map<string, number>();
     fc.assert(
       fc.property(histories, (history) => {
@@ -106,7 +106,7 @@ describe('controller decisions on random request histories', () => {
     expect(expected.filter((kind) => !reached.has(kind))).toEqual([]);
   });
 
-  it('produce images that survive a snapshot round trip', () => {
+  it('produce metadata images that survive a snapshot round trip', () => {
     fc.assert(
       fc.property(histories, (history) => {
         const { image } = run(history, () => undefined);
@@ -119,7 +119,7 @@ describe('controller decisions on random request histories', () => {
     );
   });
 
-  it('produce images that a delta from any earlier revision reproduces', () => {
+  it('produce metadata images that a delta from any earlier revision reproduces', () => {
     fc.assert(
       fc.property(histories, fc.nat(), (history, pick) => {
         const images: MetadataImage[] = [emptyImage];

@@ -31,12 +31,12 @@ function createChecker() {
 
 const all = [1, 2, 3, 4];
 
-describe('controller reachability', () => {
+describe('moving quorum leadership when brokers cannot reach the active controller', () => {
   it.each([
     ['no broker while min ISR is met', [3, 4], [], []],
     ['the brokers needed for min ISR', [2, 3, 4], [], [2, 3]],
     ['only fenced brokers that are disconnected', [2, 3], [2], [3]],
-  ])('counts %s as missing', (_, fenced, own, missing) => {
+  ])('counts %s as unreachable', (_, fenced, own, missing) => {
     expect(missingBrokers(withFenced(fenced), own.map(nodeId))).toEqual(missing);
   });
 
@@ -44,7 +44,7 @@ describe('controller reachability', () => {
     expect(missingBrokers(withFenced([1, 2], new DecisionWorld([1, 2])), [])).toEqual([1, 2]);
   });
 
-  it('picks the standby that regains the most brokers, on the second check', () => {
+  it('picks the standby that reaches the most cut-off brokers, after two consecutive checks', () => {
     const check = createChecker();
     expect([check([1, 2, 4], all), check([1, 2, 4], all)]).toEqual([undefined, 9]);
   });

@@ -85,7 +85,7 @@ describe('partition reassignment', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 2 });
   });
 
-  it('keeps a semi-sync member until the leader has settled the set', () => {
+  it('keeps an old replica until the leader confirms that no semi-sync write depends on it', () => {
     const world = fourBrokers();
     const open = { semiSync: 'open', semiSyncReplicas: 2 } as const;
     world.propose(world.proposal('orders', [1, 2, 3], open));
@@ -228,7 +228,7 @@ describe('partition reassignment', () => {
     expect(targetReplicas(world.partition('orders'))).toEqual([2, 3]);
   });
 
-  it('does not clear the suspect flag of a replica', () => {
+  it('does not clear the possible-data-loss flag of a replica', () => {
     const world = fourBrokers();
     const damaged = [{ topicId: world.topic('orders').topicId, partition: partitionNumber(0) }];
     world.restart(2, 2, { damaged });

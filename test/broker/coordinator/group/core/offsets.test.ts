@@ -20,7 +20,7 @@ import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';
 
 describe('decideCommit', () => {
-  it('writes only the last offset of a partition that a commit lists repeatedly (F32)', () => {
+  it('writes only the last offset of a partition that a commit lists repeatedly', () => {
     const offsets = [7, 9, 8].map((at) => ({
       partition: partitionKey(topicIdFor('a'), 0),
       offset: offset(at),
@@ -128,7 +128,7 @@ describe('decideExpiry', () => {
     expect(timeline.group?.members.size).toBe(1);
   });
 
-  it('expires a large group in several runs, and removes the group in the last', () => {
+  it('expires the offsets of a large group over several runs before removing the group', () => {
     const timeline = new GroupTimeline();
     timeline.commit('a', 1_500, 100);
     expect(timeline.expire(5_000)).toBe(500);

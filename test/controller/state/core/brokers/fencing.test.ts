@@ -28,7 +28,7 @@ function hosting(partitions: number, replicas: number[], fenceBatchSize = 2) {
 }
 
 describe('fencing a failed broker in batches', () => {
-  it('removes it from a batch of ISRs per change and fences it with the last', () => {
+  it('fences the broker only with the last batch of ISR removals', () => {
     const { world, kill, step, left } = hosting(5, [1, 2, 3]);
     kill();
     const seen = [1, 2, 3].map(() => {
@@ -43,7 +43,7 @@ describe('fencing a failed broker in batches', () => {
     ]);
   });
 
-  it('also covers partitions whose batch was never committed', () => {
+  it('repeats ISR removals whose batch was never committed', () => {
     const { world, kill, step, left } = hosting(9, [2, 1, 3]);
     kill();
     step();
@@ -60,7 +60,7 @@ describe('fencing a failed broker in batches', () => {
     expect(world.broker(1).state).toBe('fenced');
   });
 
-  it('keeps it from rejoining an ISR between batches', () => {
+  it('keeps the broker from rejoining an ISR between batches', () => {
     const { world, kill, step } = hosting(5, [2, 1, 3]);
     kill();
     step();
@@ -68,7 +68,7 @@ describe('fencing a failed broker in batches', () => {
     expect(world.propose(world.proposal('orders', [2, 3, 1])).code).toBe('INELIGIBLE_REPLICA');
   });
 
-  it('does not make the first elections wait for it', () => {
+  it('does not wait for the broker in elections that start before it is fenced', () => {
     const { world, kill, step } = hosting(5, [1, 2, 3]);
     kill();
     step();
@@ -77,7 +77,7 @@ describe('fencing a failed broker in batches', () => {
     expect(world.broker(1).state).toBe('stopping');
   });
 
-  it('stops and unfences it if it returns before the last batch', () => {
+  it('is abandoned if the broker returns before the last batch', () => {
     const { world, renew, kill, step, left } = hosting(5, [1, 2, 3]);
     kill();
     step();
@@ -94,7 +94,7 @@ describe('fencing with many partitions', () => {
     ['is shutting down', { wantsShutdown: true }, true],
     ['has a failing disk', { diskFailing: true }, false],
   ])(
-    'reports the fence to a broker that %s only with the last batch',
+    'notifies a broker that %s of its fencing only after it has left every ISR',
     (_, heartbeat, mayShutDown) => {
       const { world, left } = hosting(5, [2, 1, 3]);
       expect([1, 2, 3].map(() => world.heartbeat(1, heartbeat))).toMatchObject([

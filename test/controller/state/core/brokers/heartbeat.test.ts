@@ -36,7 +36,7 @@ describe('broker heartbeat', () => {
     expect(send(9).code).toBe('UNKNOWN_BROKER');
   });
 
-  it('issues the next storage stamp when due and records it once the broker reports it', () => {
+  it('records a new data directory stamp only once the broker confirms it', () => {
     const world = new DecisionWorld();
     expect(world.heartbeat(2).nextStorageStamp).toBe(0);
     expect(world.heartbeat(2, {}, true).nextStorageStamp).toBe(1);
@@ -47,7 +47,7 @@ describe('broker heartbeat', () => {
     expect(world.broker(2).storageStamp).toBe(1);
   });
 
-  it('adopts a higher storage stamp after the quorum has lost the ones it issued', () => {
+  it('adopts a higher data directory stamp after the quorum has lost the ones it issued', () => {
     const world = worldWithTopic();
     world.heartbeat(2, { storageStamp: 5 });
     expect(world.heartbeat(2, { storageStamp: 5 }, true).nextStorageStamp).toBe(6);

@@ -9,7 +9,7 @@ import { decideReassignment } from '../../../../../controller/state/core/reassig
 import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
 import { DecisionWorld, rejection, worldWithTopic } from '../../decision-world.ts';
 
-describe('broker intent', () => {
+describe('draining or removing a broker', () => {
   it('drain moves leadership away permanently but keeps the broker in the ISR', () => {
     const world = worldWithTopic();
     world.commit(decideIntent(world.image, nodeId(1), 'drain'));
@@ -259,7 +259,7 @@ describe('broker removal', () => {
     expect(world.partition('orders').adding).toEqual([6]);
   });
 
-  it('preserves rack diversity when it cancels a reassignment that replaced another', () => {
+  it('preserves rack diversity when it cancels the second of two overlapping reassignments', () => {
     const world = new DecisionWorld([1, 2, 3, 4, 5, 6, 7]);
     for (const [i, rack] of ['a', 'b', 'c', 'a', 'b', 'c', 'a'].entries())
       world.restart(i + 1, 2, { rack });
@@ -295,7 +295,7 @@ describe('broker removal with stuck reassignments', () => {
     return names.filter((name) => world.partition(name).replicas.includes(nodeId(id)));
   }
 
-  it('is not blocked by reassignments that cannot shrink', () => {
+  it('is not blocked by reassignments that cannot drop their old replicas', () => {
     const world = new DecisionWorld([1, 2, 3, 4], { maxReassignments: 2 });
     for (const name of names) {
       // Interleave the topics, so that some stuck ones come first in any iteration order.
@@ -329,7 +329,7 @@ describe('broker removal with stuck reassignments', () => {
     expect(leftOn(world, 1)).toHaveLength(2);
   });
 
-  it('limits reassignments to a full broker separately from the others', () => {
+  it('limits reassignments to a broker with a full disk separately from the others', () => {
     const world = new DecisionWorld([1, 2, 3], { maxReassignments: 2 });
     for (const name of names) {
       world.createTopic(`to-full-${name}`, { assignment: [[2, 1].map(nodeId)] });

@@ -42,13 +42,13 @@ describe('broker registration', () => {
     ['a different data directory', { storageId: storageId(uuid(999)) }],
     ['an emptied directory with the same storage ID', { lastBrokerEpoch: undefined }],
     ['an older broker epoch', { lastBrokerEpoch: brokerEpoch(1) }],
-  ])('marks all replicas as suspect when the broker has %s', (_, change) => {
+  ])('marks all replicas as possibly missing data when the broker has %s', (_, change) => {
     const world = worldWithTopic();
     world.commit(world.register(2, 2, change));
     expect(world.partition('orders')).toMatchObject({ isr: [1, 3], suspects: [2], leader: 1 });
   });
 
-  it('marks replicas as suspect when the storage stamp is older', () => {
+  it('marks replicas as possibly missing data when the data directory is an older copy', () => {
     const world = worldWithTopic();
     world.heartbeat(2, { storageStamp: 1 });
     expect(world.broker(2).storageStamp).toBe(1);
@@ -56,7 +56,7 @@ describe('broker registration', () => {
     expect(world.partition('orders').suspects).toEqual([2]);
   });
 
-  it('detects an older directory after the quorum has lost storage stamps', () => {
+  it('detects a restored data directory even after the controllers have lost recent metadata', () => {
     const world = worldWithTopic();
     world.restart(2, 2, { storageStamp: 5 });
     const { nextStorageStamp } = world.heartbeat(2, {}, true);
@@ -65,7 +65,7 @@ describe('broker registration', () => {
     expect(world.partition('orders').suspects).toEqual([2]);
   });
 
-  it('marks nothing as suspect after a crash before the first heartbeat', () => {
+  it('assumes no data loss after a crash before the first heartbeat', () => {
     const world = worldWithTopic();
     const known = world.broker(2).brokerEpoch;
     world.commit(world.register(2, 2));
@@ -73,7 +73,7 @@ describe('broker registration', () => {
     expect(world.partition('orders').suspects).toEqual([]);
   });
 
-  it('detects an older directory after an incarnation that was never unfenced', () => {
+  it('detects a restored data directory even if the previous process was never unfenced', () => {
     const world = worldWithTopic();
     const older = world.broker(2).brokerEpoch;
     world.restart(2, 2);
@@ -83,7 +83,7 @@ describe('broker registration', () => {
     expect(world.partition('orders').suspects).toEqual([2]);
   });
 
-  it('marks only the replicas reported as damaged as suspect', () => {
+  it('assumes data loss only for the replicas that the broker reports as damaged', () => {
     const world = worldWithTopic();
     world.createTopic('other', { assignment: [[nodeId(1), nodeId(2)]] });
     const { topicId } = world.topic('orders');
@@ -92,7 +92,7 @@ describe('broker registration', () => {
     expect(world.partition('other').suspects).toEqual([]);
   });
 
-  it('marks only flush=os replicas as suspect after a power loss', () => {
+  it('marks only flush=os replicas as possibly missing data after a power loss', () => {
     const world = worldWithTopic([['flush', 'os']]);
     world.createTopic('flushed', { assignment: [[nodeId(1), nodeId(2)]] });
     world.commit(world.register(2, 2, { kernelChanged: true }));
@@ -103,7 +103,7 @@ describe('broker registration', () => {
   it.each([
     ['a process crash without a reboot', { kernelChanged: false }],
     ['a clean shutdown and a reboot', { kernelChanged: true, cleanStop: true }],
-  ])('does not mark flush=os replicas as suspect after %s', (_, change) => {
+  ])('does not mark flush=os replicas as possibly missing data after %s', (_, change) => {
     const world = worldWithTopic([['flush', 'os']]);
     world.commit(world.register(2, 2, change));
     expect(world.partition('orders').suspects).toEqual([]);
@@ -161,7 +161,7 @@ describe('broker registration with a node ID in use', () => {
     ['the same directory at another port', { peerPort: 1 }, ['confirmed']],
     ['the same directory at the same address', {}, []],
   ])(
-    'rejects %s (%o) exactly when the presence of the registered broker is in %o',
+    "rejects %s (%o) exactly when the registered broker's liveness is one of %o",
     (_, change, expected) => {
       const world = new DecisionWorld();
       const rejecting = (['confirmed', 'presumed', 'gone'] as const).filter(
@@ -182,7 +182,7 @@ describe('broker registration with a node ID in use', () => {
     expect(decideRegistration(world.image, late, 'gone').kind).toBe('decided');
   });
 
-  it('rejects a delayed request on a new controller until the presumed session expires', () => {
+  it("rejects a delayed request after a controller failover until the registered broker's session expires", () => {
     const world = new DecisionWorld();
     const { sessions } = world.maintenance;
     const late = world.registration(2, 2);

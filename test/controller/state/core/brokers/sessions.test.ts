@@ -88,7 +88,7 @@ describe('broker session', () => {
     expect(brokerPresence(sessions, world.broker(2))).toBe('gone');
   });
 
-  it('counts as present after a disconnect until it expires', () => {
+  it('keeps a disconnected broker counted as alive until it expires', () => {
     const { sessions, renewAll, world } = startSessions();
     const live = () =>
       [1, 2, 3].filter((id) => brokerPresence(sessions, world.broker(id)) !== 'gone');
@@ -103,7 +103,7 @@ describe('broker session', () => {
     expect(live()).toEqual([1]);
   });
 
-  it('is only presumed until the first contact', () => {
+  it('is presumed alive, but unconfirmed, until the broker first contacts the controller', () => {
     const { sessions, renewAll, expired, world } = startSessions();
     world.restart(2, 2);
     expired();
@@ -119,7 +119,7 @@ describe('broker session', () => {
     expect(expired()).toEqual([]);
   });
 
-  it('regains its reconnect grace period after contact follows a refused connection', () => {
+  it('allows time to reconnect again once a broker that refused a connection is back', () => {
     const { sessions, renewAll, expired } = startSessions();
     advanceSessionClock(sessions, 1000);
     recordDisconnect(sessions, nodeId(2), true);
@@ -144,7 +144,7 @@ describe('broker session', () => {
     expect(expired()).toEqual([1, 3]);
   });
 
-  it('issues one storage stamp per minute', () => {
+  it('issues one data directory stamp per minute', () => {
     const { sessions } = startSessions();
     advanceSessionClock(sessions, 59_999);
     expect(claimStampRenewal(sessions, nodeId(1))).toBe(false);

@@ -38,7 +38,7 @@ import {
 } from '../../decision-world.ts';
 
 describe('partition election', () => {
-  it('elects the best report, by verified epoch first, once all live replicas have reported', () => {
+  it('elects the most up-to-date log, by leader epoch first, once all live replicas have reported', () => {
     const world = leaderless();
     world.report('orders', 2, 1, 500);
     expect(world.partition('orders').leader).toBeUndefined();
@@ -46,7 +46,7 @@ describe('partition election', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 3, leaderEpoch: 2, isr: [2, 3] });
   });
 
-  it('proceeds without missing reports after the grace period', () => {
+  it('stops waiting for unresponsive replicas after the grace period', () => {
     const world = leaderless();
     world.report('orders', 2, 1, 500);
     world.passGrace();
@@ -145,7 +145,7 @@ describe('partition election', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 2, leaderEpoch: 2, isr: [3, 2] });
   });
 
-  it('never elects a suspect replica by default', () => {
+  it('never elects a replica with possible data loss by default', () => {
     const world = leaderless();
     for (const id of [2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
     for (const id of [2, 3]) world.report('orders', id, 1, 10);
@@ -181,7 +181,7 @@ describe('partition election', () => {
     });
   });
 
-  it('is rebuilt from the image, without reports, on a new controller', () => {
+  it('restarts from the metadata alone after a controller failover', () => {
     const world = leaderless();
     world.report('orders', 2, 1, 500);
     const successor = createMaintenanceState(defaultMaintenanceOptions);
@@ -203,7 +203,7 @@ describe('partition election', () => {
 
 const { graceMs } = defaultMaintenanceOptions;
 
-describe('partition election without further reports', () => {
+describe('partition election when no more replicas report their logs', () => {
   it('schedules a wake-up and completes when its grace period ends', () => {
     const world = leaderless();
     leaderAfter(world, 100);
@@ -270,7 +270,7 @@ describe('partition election during other changes', () => {
     expect(leaderAfter(world, 0)).toBe(2);
   });
 
-  it('restarts its grace period after losing a required report', () => {
+  it('restarts its grace period after the log position of a required replica is discarded', () => {
     const world = leaderless();
     world.report('orders', 2, 1, 10);
     world.restart(2, 2);
@@ -365,7 +365,7 @@ describe('partition election after a quorum recovery', () => {
     expect(world.events.at(-1)).toMatchObject({ kind: 'leader-elected', evidence: { leader: 3 } });
   });
 
-  it('keeps only replicas equal to the winner in the ELR', () => {
+  it("keeps in the ELR only the replicas whose log matches the new leader's", () => {
     const world = recovered();
     for (const id of [2, 3]) world.report('orders', id, 1, 10);
     leaderAfter(world, 5_000);
@@ -396,7 +396,7 @@ describe('partition election after a quorum recovery', () => {
   });
 });
 
-describe('a transfer election restored from a snapshot', () => {
+describe('a leadership transfer election restored from a metadata snapshot', () => {
   /**
    * Leadership moved from 1 to 2 and is now moving to 3. Broker 1 lacks a record and reports first.
    */

@@ -40,13 +40,13 @@ function election(overrides: Partial<ElectionInput>): ElectionInput {
   };
 }
 
-describe('evaluateElection: required reports', () => {
+describe('replicas that must report their logs before a leader is elected', () => {
   test('elects after a report from one intact ISR member', () => {
     const verdict = evaluateElection(election({ reports: [report(2, 1, 5)] }), 0);
     expect(verdict).toMatchObject({ kind: 'elected', leader: 2, isUnclean: false });
   });
 
-  test('keeps waiting after a report from a suspect replica or one outside the ISR and ELR', () => {
+  test('keeps waiting after a report from a replica with possible data loss or one outside the ISR and ELR', () => {
     const isr = nodes(1, 2);
     const outside = evaluateElection(election({ isr, reports: [report(3, 9, 9)] }), 0);
     expect(outside).toMatchObject({ kind: 'waiting', lacksEligible: true, waitingFor: [1, 2] });
@@ -60,7 +60,7 @@ describe('evaluateElection: required reports', () => {
     expect(verdict).toMatchObject({ kind: 'elected', leader: 3, isr: [1, 3], elr: [] });
   });
 
-  test('waits until fewer than k semi-sync members are missing or suspect', () => {
+  test('waits until fewer than semi.sync.replicas semi-sync members are unreachable or may have lost data', () => {
     const semiSyncMembers = nodes(1, 2, 3);
     const single = evaluateElection(election({ semiSyncMembers, reports: [report(3, 1, 1)] }), 0);
     expect(single).toMatchObject({ kind: 'waiting', lacksSemiSync: true, waitingFor: [1, 2] });
@@ -85,7 +85,7 @@ describe('evaluateElection: required reports', () => {
 });
 
 describe('evaluateElection: choice of winner', () => {
-  test('picks the highest verified epoch, then the highest stored end, even outside the ISR', () => {
+  test('picks the log with the highest leader epoch, then the highest end offset, even outside the ISR', () => {
     const reports = [report(1, 1, 9), report(2, 2, 3), report(3, 2, 4)];
     const verdict = evaluateElection(election({ isr: nodes(1, 2), reports }), 0);
     expect(verdict).toMatchObject({ leader: 3, isr: [1, 2, 3] });
@@ -104,7 +104,7 @@ describe('evaluateElection: choice of winner', () => {
   });
 });
 
-describe('evaluateElection: all replicas suspect', () => {
+describe('leader election when every replica may have lost data', () => {
   const reports = [report(1, 1, 4, true), report(2, 1, 7, true), report(3, 1, 2, true)];
 
   test('waits by default', () => {

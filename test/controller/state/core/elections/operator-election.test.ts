@@ -168,7 +168,7 @@ describe('ElectLeader', () => {
     expect(world.partition('orders').successor).toBeUndefined();
   });
 
-  it('stops avoiding a broker after a successful transfer to it', () => {
+  it("forgets a broker's failed leadership transfers after one succeeds", () => {
     const world = fourBrokers();
     world.commit(decide(world, { leader: nodeId(2) }));
     world.nowMs += defaultMaintenanceOptions.transferTimeoutMs;

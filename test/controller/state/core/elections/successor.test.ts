@@ -42,7 +42,7 @@ function confirmTransfer(world: DecisionWorld, reporting: readonly number[], suc
   for (const id of reporting) world.report('orders', id, 1, 10);
 }
 
-describe('a transfer target that reports late', () => {
+describe('a leadership transfer target that is slow to report its log in the election', () => {
   it.each<[string, Trigger]>([
     ['an operator named it', elect],
     [
@@ -86,7 +86,7 @@ describe('a transfer target that reports late', () => {
     });
   });
 
-  it('is waited for when the third replica failed a transfer and would lose to the drained leader', () => {
+  it('is waited for when the drained leader would otherwise be re-elected over the third replica', () => {
     const world = inTransferElection((world) => {
       world.maintenance.transfers.failedTargets.add(nodeId(2)).add(nodeId(3));
       world.commit(decideIntent(world.image, nodeId(1), 'drain'));
@@ -125,7 +125,7 @@ describe('a transfer target that reports late', () => {
     [successorGraceMs, undefined],
     [successorGraceMs - 1, 1],
   ])(
-    'keeps the longer grace period until it takes over within the normal one (%i ms)',
+    'keeps an extended grace period until it once takes over in the normal time (%i ms)',
     (tookMs, leader) => {
       const world = inTransferElection(elect);
       leaderAfter(world, successorGraceMs);
@@ -177,7 +177,7 @@ describe('a transfer target that reports late', () => {
     expect(world.partition('orders').uncleanEpoch).toBeUndefined();
   });
 
-  it('wins without a further wait for the third replica', () => {
+  it('wins as soon as it reports, without waiting for the third replica', () => {
     const world = inTransferElection(elect, [1]);
     leaderAfter(world, graceMs);
     world.report('orders', 2, 1, 10);
@@ -194,7 +194,7 @@ describe('a transfer target that reports late', () => {
   });
 });
 
-describe('a transfer target that is always too late', () => {
+describe('a leadership transfer target that always misses the election', () => {
   const drain: Trigger = (world) => world.commit(decideIntent(world.image, nodeId(1), 'drain'));
 
   /** Counts the transfer attempts from broker 1 to 2 in each of three minutes. */
@@ -231,7 +231,7 @@ describe('a transfer target that is always too late', () => {
   });
 });
 
-describe('a transfer target that a reassignment will remove', () => {
+describe('a leadership transfer target that a reassignment will remove', () => {
   it('is replaced by another ISR member after timing out during a shutdown', () => {
     const world = fourBrokers();
     reassign(world, 1, 4);
@@ -243,7 +243,7 @@ describe('a transfer target that a reassignment will remove', () => {
   });
 });
 
-describe('successor choice in a reassignment', () => {
+describe('choice of the next leader during a reassignment', () => {
   function withFull(replicas: number[], full: number): DecisionWorld {
     const world = new DecisionWorld([1, 2, 3, 4, 5]);
     world.createTopic('orders', { assignment: [replicas.map(nodeId)] });
@@ -257,7 +257,7 @@ describe('successor choice in a reassignment', () => {
     world.commit(decideReassignment(world.image, request, world.maintenance.transfers));
   }
 
-  it('avoids a full broker after an outgoing replica wins an election', () => {
+  it('avoids a broker with a full disk after an outgoing replica wins an election', () => {
     const world = withFull([1, 2, 3, 4], 2);
     world.propose(world.proposal('orders', [], { resigns: true }));
     reassign(world, [2, 3, 4]);
@@ -265,14 +265,14 @@ describe('successor choice in a reassignment', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 3 });
   });
 
-  it('avoids a full broker after the first successor is drained', () => {
+  it('avoids a broker with a full disk after the first successor is drained', () => {
     const world = withFull([1, 2, 3, 4], 2);
     reassign(world, [2, 3, 4]);
     world.commit(decideIntent(world.image, nodeId(3), 'drain', world.maintenance.transfers));
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 4 });
   });
 
-  it('avoids a full broker after a broker removal cancels the reassignment', () => {
+  it('avoids a broker with a full disk after a broker removal cancels the reassignment', () => {
     const world = withFull([1, 2, 3], 1);
     reassign(world, [4, 5, 3]);
     world.propose(world.proposal('orders', [1, 2, 3, 4]));

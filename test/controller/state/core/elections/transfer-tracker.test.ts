@@ -16,7 +16,7 @@ import {
   transferUntilElection,
 } from '../../decision-world.ts';
 
-describe('drain backoff after a failed transfer', () => {
+describe('backoff after a failed leadership transfer off a draining broker', () => {
   const { rebalanceIntervalMs, transferTimeoutMs } = defaultMaintenanceOptions;
 
   /** Broker 1 leads and never completes a transfer. */
@@ -62,7 +62,7 @@ describe('drain backoff after a failed transfer', () => {
     expect(transfersWithin(world, transferTimeoutMs)).toBe(1);
   });
 
-  it('leaves maintenance idle until it expires', () => {
+  it('causes no controller work until it expires', () => {
     const world = twoBrokers();
     setIntent(world, 'drain');
     transfersWithin(world, 4 * transferTimeoutMs);
@@ -72,7 +72,7 @@ describe('drain backoff after a failed transfer', () => {
   });
 });
 
-describe('transfer tracking across skipped states', () => {
+describe('leadership transfer tracking when the controller misses intermediate metadata states', () => {
   const orders = { topic: 'orders', partition: partitionNumber(0) };
   const { transferTimeoutMs } = defaultMaintenanceOptions;
 
@@ -108,7 +108,7 @@ describe('transfer tracking across skipped states', () => {
     expect(world.partition('orders').successor).toBeUndefined();
   });
 
-  it('restarts the timeout when maintenance runs in the same batch as that election', () => {
+  it("restarts the timeout when the transfer is retried before another replica's election is committed", () => {
     const [committed, ahead] = [thirdIsBest(), thirdIsBest()];
     expect(leaderAfter(ahead, transferTimeoutMs)).toBe(3);
     ahead.commit(decideMaintenance(committed.maintenance, ahead.image, ahead.nowMs));

@@ -25,13 +25,16 @@ describe('leadership transfer', () => {
   it.each([
     ['drain', 'broker 2 is drained'],
     ['remove', 'broker 2 is being removed'],
-  ] as const)('fails with a non-retriable error when the target has intent %s', (intent, why) => {
-    const world = fourBrokers();
-    world.commit(decideIntent(world.image, nodeId(2), intent));
-    const { code, message } = rejection(decideElection(world, 'orders', 2));
-    expect(errorTable[code].retriable).toBe(false);
-    expect(message).toContain(why);
-  });
+  ] as const)(
+    'fails with a non-retriable error when the target broker is marked for %s',
+    (intent, why) => {
+      const world = fourBrokers();
+      world.commit(decideIntent(world.image, nodeId(2), intent));
+      const { code, message } = rejection(decideElection(world, 'orders', 2));
+      expect(errorTable[code].retriable).toBe(false);
+      expect(message).toContain(why);
+    },
+  );
 
   it('is cancelled on timeout or when the successor leaves the ISR', () => {
     const world = fourBrokers();
@@ -105,7 +108,7 @@ describe('leadership transfer', () => {
     expect(['orders', 'other'].map((name) => world.partition(name).successor)).toEqual([3, 2]);
   });
 
-  it('never targets a suspect replica', () => {
+  it('never targets a replica with possible data loss', () => {
     const world = fourBrokers();
     world.restart(2, 2, { storageId: storageId(uuid(999)) });
     world.commit(decideIntent(world.image, nodeId(1), 'drain'));
@@ -233,7 +236,7 @@ describe('leadership transfer', () => {
     },
   );
 
-  it('frees its slot when its election cannot be decided', () => {
+  it('stops counting towards the concurrency limit when its election cannot be decided', () => {
     const world = new DecisionWorld([1, 2, 3, 4], { maxTransfers: 1 });
     world.createTopic('lost', { assignment: [[1, 2].map(nodeId)] });
     world.createTopic('orders', { assignment: [[3, 4].map(nodeId)] });
@@ -246,7 +249,7 @@ describe('leadership transfer', () => {
     expect(world.partition('orders').successor).toBe(4);
   });
 
-  it('frees its slot when its topic is deleted', () => {
+  it('stops counting towards the concurrency limit when its topic is deleted', () => {
     const world = new DecisionWorld([1, 2, 3, 4], { maxTransfers: 1 });
     world.createTopic('deleted', { assignment: [[1, 2].map(nodeId)] });
     world.createTopic('orders', { assignment: [[3, 4].map(nodeId)] });
@@ -339,7 +342,7 @@ describe('draining a broker when stuck leadership transfers fill the concurrency
     expect(ledBy(world, 3)).toBe(2 * maxTransfers);
   });
 
-  it('leaves slots free for the shutdown of another broker', () => {
+  it('still allows the transfers needed to shut down another broker', () => {
     const world = drained([...Array.from({ length: maxTransfers }, () => [1, 2]), [4, 3]]);
     completeTransfers(world, 3);
     world.settle();

@@ -98,13 +98,13 @@ describe('placeReplicas', () => {
     ['as the last replica when it adds a rack', [3], [1, 2, 3]],
     ['only as a follower while another broker can lead', [1, 3, 4], [2, 3, 1]],
     ['normally when all brokers are full', [1, 2, 3, 4], [1, 3, 2]],
-  ])('uses a full broker %s', (_, nodes, replicas) => {
+  ])('uses a broker with a full disk %s', (_, nodes, replicas) => {
     const request = { partitions: 1, replicationFactor: 3, settings, existing: [], random: 0 };
     const full = new Set(nodes.map(nodeId));
     expect(placeReplicas(racks(['a', 'a', 'b', 'a']), { ...request, full })).toEqual([replicas]);
   });
 
-  it('is deterministic for a random value and rotates with it', () => {
+  it('derives its starting broker deterministically from the random input', () => {
     const image = racks(['a', 'b', 'c', 'd']);
     const request = { partitions: 4, replicationFactor: 2, settings, existing: [] };
     const at = (random: number) => placeReplicas(image, { ...request, random });
@@ -150,7 +150,7 @@ describe('placement while a rack is unavailable', () => {
     expect(placeWithoutRackA('fenced', 'aabb', { replicationFactor: 2 })).toEqual(['bb 2']);
   });
 
-  it('skips unavailable brokers that add no rack', () => {
+  it('skips unavailable brokers that would not improve rack diversity', () => {
     expect(placeWithoutRackA('fenced', 'aaaaa', {})).toEqual(['aaa 3']);
     expect(placeWithoutRackA('fenced', 'aaabc', {})).toEqual(['abc 3']);
   });

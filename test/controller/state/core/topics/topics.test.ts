@@ -182,7 +182,7 @@ describe('changing a topic', () => {
     expect(world.partition('t', 1).replicas.length).toBe(3);
   });
 
-  it('gives new partitions the original replica count while a shrink can still be cancelled', () => {
+  it('gives new partitions the original replica count while a reassignment to fewer replicas can still be cancelled', () => {
     const world = new DecisionWorld([1, 2, 3, 4]);
     world.createTopic('t', { assignment: lists([1, 2, 3]) });
     const move = { topic: 't', partition: partitionNumber(0), replicas: [nodeId(4)] };
