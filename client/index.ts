@@ -24,7 +24,7 @@ export type {
 export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
-export type { HeldLeadership, KeptReplica } from './admin/blockers.ts';
+export type { BlockedReplica, HeldLeadership } from './admin/blockers.ts';
 export type {
   AddVoterOptions,
   BrokerInfo,

@@ -159,7 +159,8 @@ interface TokenEntry {
 function parseToken(token: string): TokenEntry[] {
   let value: unknown;
   try {
-    if (token.length > maxTokenLength) throw new Error('the token is too long');
+    if (token.length > maxTokenLength)
+      throw new Error(`the session token exceeds ${maxTokenLength} characters`);
     value = JSON.parse(Buffer.from(token, 'base64url').toString());
   } catch (cause) {
     throw invalidToken(cause);

@@ -51,7 +51,7 @@ describe('documentation', () => {
     expect(broken).toEqual([]);
   });
 
-  it('and comments name only files that exist', () => {
+  it('mentions only files that exist, as do code comments', () => {
     const mention =
       /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:ts|md)\b/g;
     const stale = [...documents, ...sources].flatMap((path) =>

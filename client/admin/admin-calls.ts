@@ -153,7 +153,11 @@ export class AdminCalls {
 /** The error for a call that timed out before any attempt, because no broker was connected. */
 function noBrokerError(cause: HighwaterError | undefined): HighwaterError {
   const detail = cause === undefined ? '' : `: ${cause.message}`;
-  return new HighwaterError('DEADLINE_EXCEEDED', `no broker responded${detail}`, { cause });
+  return new HighwaterError(
+    'DEADLINE_EXCEEDED',
+    `no broker responded to the admin request${detail}`,
+    { cause },
+  );
 }
 
 /** Keeps the more informative error, marked `maybe-written` if either attempt may have applied. */

@@ -134,12 +134,12 @@ export interface Admin {
    * Raises the cluster's feature level after an upgrade.
    *
    * @param level - The target level. The default, 0, selects the highest that all nodes support.
-   * @returns The resulting level, and in `hindrance` which node prevents a higher one, if any.
+   * @returns The resulting level, and in `blockedReason` which node prevents a higher one, if any.
    */
   finaliseFeatures(
     level?: number,
     limits?: CallLimits,
-  ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }>;
+  ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }>;
   /**
    * Reads the cluster's event journal in order: elections, ISR changes, fencing and so on. Fails
    * over to another broker automatically. Leaving the loop closes the stream.

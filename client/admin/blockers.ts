@@ -13,7 +13,7 @@ import {
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 
 /** A replica that cannot currently be moved off a broker that is being removed. */
-export interface KeptReplica {
+export interface BlockedReplica {
   /** Topic name. */
   readonly topic: string;
   /** Partition number. */
@@ -22,11 +22,11 @@ export interface KeptReplica {
   readonly replicas: readonly number[];
   /**
    * Fenced nodes whose return would unblock the reassignment. If this is empty and there is no
-   * `hindrance`, the cluster has too few brokers.
+   * `blockedReason`, the cluster has too few brokers.
    */
   readonly waitsFor: readonly number[];
   /** A human-readable description of any other blocker. */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
 }
 
 /** A partition whose leadership cannot currently be transferred off a draining broker. */
@@ -116,18 +116,24 @@ export function findBlockedReplicas(
   view: ClusterView,
   node: NodeId,
   fullNodes: readonly NodeId[] = [],
-): KeptReplica[] {
+): BlockedReplica[] {
   if (!view.reportsReassignments) return [];
   return [...view.topicsById.values()].flatMap((topic) =>
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))
       .flatMap((partition) => {
         const blockers = removalBlockers(view, topic, partition);
-        const hindrance = describeBlocker(view, topic, partition, fullNodes);
-        if (blockers === undefined && hindrance === undefined) return [];
+        const blockedReason = describeBlocker(view, topic, partition, fullNodes);
+        if (blockers === undefined && blockedReason === undefined) return [];
         const { partition: number, replicas } = partition;
         return [
-          { topic: topic.name, partition: number, replicas, waitsFor: blockers ?? [], hindrance },
+          {
+            topic: topic.name,
+            partition: number,
+            replicas,
+            waitsFor: blockers ?? [],
+            blockedReason,
+          },
         ];
       }),
   );

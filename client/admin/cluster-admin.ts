@@ -159,7 +159,7 @@ export interface ElectionInfo {
   /** The replicas that responded. Empty if the partition already had a leader. */
   readonly candidates: readonly LossPreviewInfo[];
   /** In a dry run, why leadership would not be transferred to the node, such as "is drained". */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
 }
 
 /** Implements the cluster methods of `Admin`, which documents them. */
@@ -233,13 +233,13 @@ export class ClusterAdmin {
       expectedCandidates: (options.expectedCandidates ?? []).map(validateNodeId),
     };
     await this.#checkExpectedCandidates(request, options);
-    const { candidates, hindrance } = await this.#calls.change(
+    const { candidates, hindrance: blockedReason } = await this.#calls.change(
       adminService.electLeader,
       request,
       options,
     );
     return {
-      hindrance,
+      blockedReason,
       candidates: candidates.map(({ nodeId, storedEnd, ...preview }) =>
         withJson({
           node: nodeId,
@@ -292,13 +292,13 @@ export class ClusterAdmin {
   async finaliseFeatures(
     level = 0,
     limits?: CallLimits,
-  ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }> {
+  ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }> {
     const response = await this.#calls.change(
       adminService.finaliseFeatures,
       { requestId: this.#calls.requestId(), level: validateCount(level, 0, 'feature level') },
       limits,
     );
-    return { level: response.level, hindrance: response.hindrance };
+    return { level: response.level, blockedReason: response.hindrance };
   }
 
   /**

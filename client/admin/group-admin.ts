@@ -289,7 +289,10 @@ function hasAllCoordinators({ topicsByName }: ClusterView): boolean {
 }
 
 function noCoordinatorError(): HighwaterError {
-  return new HighwaterError('LEADER_NOT_AVAILABLE', 'some groups have no coordinator');
+  return new HighwaterError(
+    'LEADER_NOT_AVAILABLE',
+    'cannot list all groups: some groups have no coordinator',
+  );
 }
 
 /** Whether some partition of the groups topic was covered by no broker's response. */

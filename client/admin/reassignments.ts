@@ -21,6 +21,7 @@ import { validateNodeId } from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import {
   awaitedReplicas,
+  type BlockedReplica,
   describeBlocker,
   fencedBlockers,
   findBlockedLeaderships,
@@ -28,7 +29,6 @@ import {
   fullDiskBlockers,
   type HeldLeadership,
   isReassigning,
-  type KeptReplica,
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
@@ -54,7 +54,7 @@ export interface RemovalProgress {
   /** Number of replicas still assigned to the broker. */
   readonly replicasLeft: number;
   /** The remaining replicas that cannot currently be reassigned. */
-  readonly kept: readonly KeptReplica[];
+  readonly kept: readonly BlockedReplica[];
 }
 
 /** The result of {@link Admin.leaving}. */
@@ -70,11 +70,11 @@ export interface ReassignmentInfo extends PartitionRef {
   /** Fenced nodes that block the reassignment. */
   readonly waitsFor: readonly number[];
   /** Nodes that block the reassignment because their disk is full. */
-  readonly waitsForRoom: readonly number[];
+  readonly fullDiskNodes: readonly number[];
   /**
    * Describes any blocker other than a fenced node: no leader, a full disk or a drained successor.
    */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
   /** Whether new replicas are still catching up. Only then can the reassignment be cancelled. */
   readonly isGrowing: boolean;
 }
@@ -95,8 +95,8 @@ export async function listReassignments(
       partition: partition.partition,
       replicas: targetReplicas(partition),
       waitsFor: fencedBlockers(view, topic, partition),
-      waitsForRoom: fullDiskBlockers(topic, partition, fullNodes),
-      hindrance: describeBlocker(view, topic, partition, fullNodes),
+      fullDiskNodes: fullDiskBlockers(topic, partition, fullNodes),
+      blockedReason: describeBlocker(view, topic, partition, fullNodes),
       isGrowing: partition.adding.length > 0,
     })),
   );
@@ -104,7 +104,7 @@ export async function listReassignments(
 
 /** Whether the reassignment cannot progress until something in the cluster changes. */
 export function isBlocked(reassignment: ReassignmentInfo): boolean {
-  return reassignment.waitsFor.length > 0 || reassignment.hindrance !== undefined;
+  return reassignment.waitsFor.length > 0 || reassignment.blockedReason !== undefined;
 }
 
 /**

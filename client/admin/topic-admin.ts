@@ -134,7 +134,7 @@ export interface ListOptions extends CallLimits {
    *
    * @defaultValue false
    */
-  readonly asTold?: boolean;
+  readonly cached?: boolean;
 }
 
 /** An entry returned by {@link Admin.listTopics}. */
@@ -255,7 +255,7 @@ export class TopicAdmin {
   }
 
   async list(options: ListOptions = {}): Promise<readonly TopicSummary[]> {
-    if (options.asTold !== true) await this.#calls.catchUp(options);
+    if (options.cached !== true) await this.#calls.catchUp(options);
     return Array.from(this.#metadata.view.topicsById.values(), toSummary).toSorted((a, b) =>
       a.name < b.name ? -1 : 1,
     );

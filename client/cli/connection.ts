@@ -111,7 +111,7 @@ async function addTopicSuggestion({ admin }: Client, error: unknown): Promise<un
   const { code, message, outcome, facts } = error;
   const { topic } = facts;
   if (topic === undefined) return error;
-  const names = (await admin.listTopics({ asTold: true })).map(({ name }) => name);
+  const names = (await admin.listTopics({ cached: true })).map(({ name }) => name);
   const nearest = nearestWord(topic, names);
   if (nearest === undefined || nearest === topic) return error;
   return new HighwaterError(code, `${message}. Did you mean "${nearest}"?`, {

@@ -72,7 +72,8 @@ export class ReachabilityMonitor {
     if (durationMs < warnAfterMs || [...streaks.values()].some(({ hasWarned }) => hasWarned))
       return;
     streak.hasWarned = true;
-    const detail = error.code === 'CONNECTION_LOST' ? error.message : 'the request timed out';
+    const detail =
+      error.code === 'CONNECTION_LOST' ? error.message : 'the request to the broker timed out';
     warn(
       `Broker ${broker.nodeId} is live according to the metadata, but this client has not reached it at ${address} for ${Math.round(durationMs / 1_000)} s: ${detail}. Requests are being retried; check its advertised address and any firewall.`,
     );

@@ -51,14 +51,16 @@ export class FeedStream {
       let lost: { readonly reason: string; readonly status?: number };
       try {
         await this.#read(abort);
-        lost = { reason: 'the node closed the stream' };
+        lost = { reason: 'the node closed the live feed' };
       } catch (error) {
         if (error instanceof ApiError) lost = { reason: error.message, status: error.status };
         else if (error instanceof FeedLagError)
           lost = { reason: 'the page fell too far behind the live feed' };
         else
           lost = {
-            reason: abort.signal.aborted ? 'the stream timed out' : 'the connection failed',
+            reason: abort.signal.aborted
+              ? 'the live feed timed out'
+              : 'the connection to the node failed',
           };
       }
       // Without an abort, an abandoned response would keep its connection open.

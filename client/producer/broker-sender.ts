@@ -443,8 +443,9 @@ export function streamClosedError(
   const isUnwritten =
     reason === undefined || (reason.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied);
   // CLOSED means that another producer of this client dropped the shared channel.
-  const detail = reason?.code === 'CLOSED' ? 'the connection was dropped' : reason?.message;
-  const message = detail ?? 'the broker ended the stream';
+  const detail =
+    reason?.code === 'CLOSED' ? 'the connection to the broker was dropped' : reason?.message;
+  const message = detail ?? 'the broker ended the produce stream';
   return new HighwaterError(
     'CONNECTION_LOST',
     message.startsWith(`${address}: `) ? message : `${address}: ${message}`,

@@ -118,8 +118,8 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
     const error = findUnknownOption(record, recordNames, 'record');
     if (error !== undefined) return error;
   }
-  if (!isBytes(key)) return invalidRequest('key: expected a string, bytes or null');
-  if (!isBytes(value)) return invalidRequest('value: expected a string, bytes or null');
+  if (!isBytes(key)) return invalidRequest('record.key: expected a string, bytes or null');
+  if (!isBytes(value)) return invalidRequest('record.value: expected a string, bytes or null');
   if (timestamp !== undefined && !(Number.isSafeInteger(timestamp) && timestamp >= 0))
     return invalidRequest(`timestamp ${String(timestamp)}: expected whole milliseconds from 0`);
   return headers === undefined ? undefined : findHeadersError(headers);
@@ -131,7 +131,8 @@ function findHeadersError(headers: RecordHeaders): HighwaterError | undefined {
   if (!isObject && !Array.isArray(headers))
     return invalidRequest(`headers ${formatValue(headers)}: expected an object or a list of pairs`);
   for (const pair of headerPairs(headers) as readonly unknown[]) {
-    if (!Array.isArray(pair)) return invalidRequest(`header ${String(pair)}: expected a pair`);
+    if (!Array.isArray(pair))
+      return invalidRequest(`header ${String(pair)}: expected a [name, value] pair`);
     const [name, value] = pair as readonly unknown[];
     if (typeof name !== 'string' || !isBytes(value))
       return invalidRequest(`header ${String(name)}: expected a string, bytes or null`);

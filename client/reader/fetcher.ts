@@ -260,7 +260,8 @@ export class Fetcher {
 
   #onClose(connection: FetchConnection, error: HighwaterError | undefined): void {
     this.#options.context.metadata.requestUpdate();
-    const reason = error ?? new HighwaterError('CONNECTION_LOST', 'the broker ended the stream');
+    const reason =
+      error ?? new HighwaterError('CONNECTION_LOST', 'the broker ended the fetch stream');
     for (const state of [...this.#states.values()]) {
       if (state.connection === connection && !state.cursor.isDone)
         this.#onFetchError(state, reason);

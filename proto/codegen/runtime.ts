@@ -122,7 +122,7 @@ export function countLongName(name: string): string {
   if (name.length > maxHashedLength) longNamesRead += 1;
   if (longNamesRead <= limits.maxMessageLongNames) return name;
   throw new RangeError(
-    `more than ${limits.maxMessageLongNames} names of more than ${maxHashedLength} characters`,
+    `the message has more than ${limits.maxMessageLongNames} names of more than ${maxHashedLength} characters`,
   );
 }
 
@@ -158,7 +158,7 @@ export function readParts(reader: Reader): readonly Uint8Array[] {
 export function beginNested(reader: Reader): number {
   messagesRead += 1;
   if (messagesRead > limits.maxNestedMessages) {
-    throw new RangeError(`more than ${limits.maxNestedMessages} nested messages`);
+    throw new RangeError(`the message has more than ${limits.maxNestedMessages} nested messages`);
   }
   return readEnd(reader);
 }

@@ -29,7 +29,7 @@ export interface StateMessage {
   readonly nodes: readonly NodeRow[];
   readonly topics: readonly TopicRow[];
   /** Handles of deleted topics. */
-  readonly goneTopics: readonly number[];
+  readonly deletedTopics: readonly number[];
   readonly partitions: readonly PartitionRow[];
   readonly replicas: readonly ReplicaRow[];
 }
@@ -44,11 +44,11 @@ export interface NodeRow {
   readonly voter: 'active' | 'voter' | 'learner' | null;
   readonly leaders: number;
   readonly replicas: number;
-  /** Age of `figures` in milliseconds, or null if the node has never reported. */
-  readonly heardMs: number | null;
+  /** Age of `stats` in milliseconds, or null if the node has never reported. */
+  readonly statsAgeMs: number | null;
   /** Address of the node's own web console, or empty. */
   readonly http: string;
-  readonly figures: NodeStats | null;
+  readonly stats: NodeStats | null;
 }
 
 /** Counters are cumulative since the process started. */
@@ -124,7 +124,7 @@ export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
 export interface RecordsResponse {
   readonly records: readonly RecordView[];
   /** The response stopped at its record or byte limit before reaching the high watermark. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 export interface RecordView {
@@ -138,12 +138,12 @@ export interface RecordView {
   readonly headerCount: number;
 }
 
-/** A key, value or header for display. `isCut` marks truncation, and `bytes` is the full size. */
+/** A key, value or header for display. `isTruncated` marks truncation, and `bytes` is the full size. */
 export interface FieldView {
   readonly form: 'text' | 'hex';
   readonly shown: string;
   readonly bytes: number;
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** Response of /api/groups. */

@@ -59,7 +59,9 @@ export class LinkSession implements WireHandlers {
   constructor(options: LinkSessionOptions) {
     this.#options = options;
     const { clock, local } = options;
-    this.#outbox = new Outbox(clock, () => this.fail('local', 'send buffer limit exceeded'));
+    this.#outbox = new Outbox(clock, () =>
+      this.fail('local', 'peer link send buffer limit exceeded'),
+    );
     this.#streams = new StreamTable({
       clock,
       outbox: this.#outbox,
@@ -200,7 +202,7 @@ export class LinkSession implements WireHandlers {
         );
         return;
       case 'malformed':
-        this.fail('protocol', 'malformed hello');
+        this.fail('protocol', 'the peer sent a malformed hello in the handshake');
         return;
       case 'other-version':
         // Every version can read the preface, so the peer will detect the mismatch too.

@@ -92,14 +92,15 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
   const attributes = bytes.readUInt16BE(at + layout.attributes);
   const compression = attributes & attributeBits.codec;
 
-  if (baseOffset === undefined || baseOffset < 0) return corrupt('base offset is out of range');
-  if (producerId === undefined) return corrupt('producer ID is out of range');
+  if (baseOffset === undefined || baseOffset < 0)
+    return corrupt('batch base offset is out of range');
+  if (producerId === undefined) return corrupt('batch producer ID is out of range');
   if (baseTimestamp === undefined || maxTimestamp === undefined) {
-    return batchError('INVALID_TIMESTAMP', 'timestamp exceeds 2^53 - 1');
+    return batchError('INVALID_TIMESTAMP', 'batch timestamp exceeds 2^53 - 1');
   }
   if (lastOffsetDelta < 0) return corrupt(`last offset delta ${lastOffsetDelta} is negative`);
   if (!Number.isSafeInteger(baseOffset + lastOffsetDelta + 1)) {
-    return corrupt('last offset is out of range');
+    return corrupt('batch last offset is out of range');
   }
   if (recordCount < 0 || recordCount > lastOffsetDelta + 1) {
     return corrupt(
@@ -166,7 +167,11 @@ export function nextBatch(bytes: Buffer, at: number, end: number = bytes.length)
       return { kind: 'damaged', at, error: header };
     case 'batch':
       if (crcMatches(bytes, header)) return header;
-      return { kind: 'damaged', at, error: batchError('CORRUPT_BATCH', 'checksum mismatch') };
+      return {
+        kind: 'damaged',
+        at,
+        error: batchError('CORRUPT_BATCH', 'record batch checksum mismatch'),
+      };
   }
 }
 

@@ -49,7 +49,9 @@ export class ByteReader {
 
   skip(count: number): void {
     if (count < 0 || count > this.end - this.at) {
-      this.fail(count < 0 ? 'length is negative' : 'length exceeds the remaining bytes');
+      this.fail(
+        count < 0 ? 'field length is negative' : 'field length exceeds the remaining bytes',
+      );
       return;
     }
     this.at += count;

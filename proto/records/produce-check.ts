@@ -41,7 +41,8 @@ export function checkProducedBatch(
       'unexpected bytes after the record batch; expected exactly one batch',
     );
   }
-  if (!crcMatches(bytes, header)) return batchError('CORRUPT_BATCH', 'checksum mismatch');
+  if (!crcMatches(bytes, header))
+    return batchError('CORRUPT_BATCH', 'record batch checksum mismatch');
   return (
     checkRecordCount(header) ??
     checkAttributes(header) ??

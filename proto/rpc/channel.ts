@@ -119,7 +119,9 @@ export class CallChannel implements RpcChannel {
 }
 
 function closedError(outcome: ErrorOutcome): HighwaterError {
-  return new HighwaterError('CLOSED', 'the channel is closed', { outcome });
+  return new HighwaterError('CLOSED', 'cannot send the request: the channel is closed', {
+    outcome,
+  });
 }
 
 /** Returned by `stream` on a closed channel. */
@@ -178,7 +180,10 @@ class ClientUnary<Request, Response> implements ClientTransportListener {
     this.#transport = options.open({ path: method.path, headers: headers ?? {}, deadlineMs }, this);
     this.#timer = options.clock.after(deadlineMs, () =>
       this.cancel(
-        new HighwaterError('DEADLINE_EXCEEDED', `no response within ${Math.round(deadlineMs)} ms`),
+        new HighwaterError(
+          'DEADLINE_EXCEEDED',
+          `the server sent no response within ${Math.round(deadlineMs)} ms`,
+        ),
       ),
     );
     if (signal !== undefined) listenForAbort(signal, this.#onAbort);

@@ -14,7 +14,7 @@ describe.skipIf(browserPath === undefined)('web console after a node failure', (
   });
   afterAll(() => browser.close());
 
-  it('registers a press on "Stay here" while the countdown updates', async () => {
+  it('accepts a click on "Stay here" during the countdown to switch to another node', async () => {
     await using cluster = await startCluster({ nodes: 3 });
     const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
     await page.locator('[data-node="2"] .pill', { hasText: 'active' }).waitFor();
@@ -77,7 +77,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await page.close();
   });
 
-  it('reconnects when the feed lags', async () => {
+  it('reconnects when its live updates fall behind', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
     // Node stats arrive with the first delta, which also sets the baseline delay.
@@ -101,11 +101,11 @@ const state: StateMessage = {
     controller: 1,
     term: 1,
   },
-  ...{ topics: [], goneTopics: [], partitions: [], replicas: [] },
+  ...{ topics: [], deletedTopics: [], partitions: [], replicas: [] },
   nodes: [true, false].map((isReady, at) => ({
     ...{ id: at + 1, address: '', rack: '', state: 'active', intent: 'serve', voter: null },
-    ...{ leaders: 0, replicas: 0, heardMs: 0, http: '' },
-    figures: {
+    ...{ leaders: 0, replicas: 0, statsAgeMs: 0, http: '' },
+    stats: {
       ...{ isReady, residentBytes: 0, loopDelayUs: 0, produceMs: [] },
       ...{ producedBytes: 0, producedRecords: 0, fetchedBytes: 0 },
     },

@@ -25,7 +25,7 @@ describe('connect diagnostics', () => {
     ['an HTTP server instead of gRPC', false, {}, /does not speak plaintext gRPC.*client port/],
     ['plaintext instead of TLS', false, { tls: {} }, /does not speak TLS.*connect without TLS/],
     ['TLS instead of plaintext', true, {}, /closed the connection immediately.*requires TLS/],
-  ])('explain the likely cause on finding %s', async (_, isSecure, tls, text) => {
+  ])('explain the likely cause when the address leads to %s', async (_, isSecure, tls, text) => {
     const secure = { key: pem('server.key'), cert: pem('server') };
     const server = isSecure ? createSecureServer(secure, page) : createServer(page);
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));

@@ -5,7 +5,7 @@ import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
-describe('Session', () => {
+describe('read-your-writes Session', () => {
   const topic = topicId('00000000-0000-4000-8000-000000000001');
   const partition = partitionNumber(3);
 
@@ -30,7 +30,7 @@ describe('Session', () => {
     expect(session.positionOf(topic, partition)).toEqual(at(10, 1));
   });
 
-  it('transfers and merges positions through tokens', () => {
+  it('merges the positions from the serialized token of another session', () => {
     const session = new Session();
     session.advance(topic, partition, at(10, 2));
     const other = new Session(session.token());
@@ -76,7 +76,7 @@ describe('Session', () => {
   });
 });
 
-describe("the client's default session", () => {
+describe('the default read-your-writes session of a client', () => {
   let cluster: FakeCluster;
 
   afterEach(() => cluster.close());

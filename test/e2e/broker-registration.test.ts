@@ -45,14 +45,14 @@ async function originalAndCopy(sessionMs: number) {
 }
 
 describe('two processes with the same broker ID', () => {
-  it('rejects the copy while the original is alive', async () => {
+  it('the second process is rejected while the first is alive', async () => {
     const { original, startCopy } = await originalAndCopy(60_000);
     const reason = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
     await readinessOf(await startCopy()).toEqual([expect.stringContaining(reason)]);
     expect(original.node.broker?.readiness()).toEqual([]);
   });
 
-  it('lets the copy replace a hung original, which fails when it resumes', async () => {
+  it('the second process replaces a hung first one, which fails when it resumes', async () => {
     const { original, startCopy } = await originalAndCopy(500);
     original.faults.pause();
     const copy = await startCopy();
@@ -69,7 +69,7 @@ describe('two processes with the same broker ID', () => {
 });
 
 describe('broker removal', () => {
-  it('reports not ready over HTTP and gRPC once it has been removed', async () => {
+  it('makes the removed broker report not ready over HTTP and gRPC', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using hw = await connect({ brokers: [...cluster.brokers] });
     const readiness = async () => (await fetch(`http://${cluster.dashboards[1]}/readyz`)).text();

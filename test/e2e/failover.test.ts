@@ -51,7 +51,7 @@ describe('failover', () => {
     expect(values).toEqual(['before', 'after']);
   });
 
-  it('fills an empty replica when the log start offset of the leader is inside a batch', {
+  it('replicates to an empty follower when the log start offset of the leader is inside a batch', {
     timeout: 60_000,
   }, async () => {
     const cluster = await startCluster({ nodes: 3 });

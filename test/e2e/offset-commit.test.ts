@@ -74,7 +74,7 @@ describe('offset commits by non-members', () => {
     expect(await committedTopics()).toEqual(['refunds']);
   });
 
-  it('does not retain the full text of a truncated commit note', async () => {
+  it('do not keep oversized commit metadata in memory after truncating it', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });

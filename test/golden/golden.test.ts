@@ -22,7 +22,7 @@ import { readConversation } from './read-wire.ts';
 const root = fileURLToPath(new URL('.', import.meta.url));
 const levels = (await readdir(root)).filter((name) => name.startsWith('level-'));
 
-describe.each(levels)('golden data of %s', (level) => {
+describe.each(levels)('compatibility with data recorded by %s', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {
     const text = await readFile(join(root, level, 'node.json'), 'utf8');
     const expected = JSON.parse(text) as NodeExpectation;
@@ -46,7 +46,7 @@ describe.each(levels)('golden data of %s', (level) => {
     }
   });
 
-  it('decodes every peer link frame and message', async () => {
+  it('decodes every inter-node link frame and message', async () => {
     const kinds = new Map<string, number>();
     const files = (await readdir(join(root, level, 'wire'))).filter((name) =>
       name.endsWith('there.gz'),

@@ -5,14 +5,14 @@ import { readKills, tryKill } from './kills.ts';
 import { mutants, patchSources } from './mutants.ts';
 import { applyPatch } from './patch.ts';
 
-describe('mutants', () => {
+describe('mutation test definitions', () => {
   const names = mutants.map(({ name }) => name);
 
   it.each(names)('each patch of %s matches the source exactly once', (name) => {
     expect(patchSources(name).size).toBeGreaterThan(0);
   });
 
-  it('each have a unique name and a recorded kill in a known harness', () => {
+  it('each have a unique name and name a known test harness that detects them', () => {
     const kills = readKills();
     expect(Object.keys(kills).toSorted()).toEqual(names.toSorted());
     for (const [name, seeds] of Object.entries(kills))
@@ -20,7 +20,7 @@ describe('mutants', () => {
   });
 });
 
-describe('applyPatch', () => {
+describe('applying a mutation test patch', () => {
   const patch = { file: 'a.ts', find: 'check(a, b)', replace: 'true' };
 
   it('matches across line breaks, comments and trailing commas', () => {
@@ -41,7 +41,7 @@ describe('applyPatch', () => {
   });
 });
 
-describe('tryKill', () => {
+describe('running tests against a mutant', () => {
   const violation = new Error('an acknowledged record was lost');
   const wrapped = new Error('step 3 failed', { cause: new TypeError('invalid argument') });
 

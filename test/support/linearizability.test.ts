@@ -44,7 +44,7 @@ function operation(
   return { register: 'r', kind, value, invokedAt, completedAt };
 }
 
-describe('checkRegisters', () => {
+describe('linearizability checker', () => {
   it('accepts linearizable histories', () => {
     fc.assert(
       fc.property(plans, (plan) => {

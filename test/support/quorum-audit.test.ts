@@ -22,7 +22,7 @@ function verdict(logs: readonly LoggedChanges[], written = history()): object {
   return violations;
 }
 
-describe('auditMetadata', () => {
+describe('audit of controller metadata logs', () => {
   it('passes when every log has each change exactly once', () => {
     expect(verdict([log(), log(), log()])).toEqual(clean);
   });

@@ -8,7 +8,7 @@ import { explore } from '../exhaustive/explore.ts';
  */
 const maxStates = Number(process.env['STATES'] ?? '100000');
 
-test('no order of events of three replicas with quick links breaks a promise', () => {
+test('a bounded model check of three replicas on a fast network finds no safety violation', () => {
   const found = explore({
     options: { replicas: 3, minInsyncReplicas: 2, semiSyncReplicas: 2 },
     records: 2,
@@ -26,7 +26,7 @@ test('no order of events of three replicas with quick links breaks a promise', (
   expect(states).toBe(maxStates);
 }, 300_000);
 
-test('no order of events of two replicas of which one is enough, with a fence, breaks a promise', () => {
+test('an exhaustive model check of two replicas with min ISR 1 and one fencing finds no safety violation', () => {
   const found = explore({
     options: { replicas: 2, minInsyncReplicas: 1, semiSyncReplicas: 2 },
     records: 1,

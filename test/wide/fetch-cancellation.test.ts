@@ -41,7 +41,7 @@ const scenarios: Record<string, (channel: RpcChannel, signal: AbortSignal) => vo
 };
 
 it.each(Object.entries(scenarios))(
-  'frees the pending linearizable reads of %s',
+  'a broker frees the pending linearizable reads of %s',
   async (_, startRead) => {
     const committed = deferred<Revision>();
     const controller = { committedRevision: () => committed.promise };

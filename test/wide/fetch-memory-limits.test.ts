@@ -13,7 +13,7 @@ describe('fetch memory limits', () => {
   it.each([
     ['many partitions', times(15_000, atEnd)],
     ['long names', [{ ...atEnd, topic: 'x'.repeat(12e6) }]],
-  ])('rejects large fetches only while others with %s are waiting (F30)', async (_, partitions) => {
+  ])('rejects large fetches only while others with %s are waiting', async (_, partitions) => {
     const { channel, settle } = await serveFetch([await coldLeader()]);
     const poll = (requested = partitions): Promise<string> => {
       const request = { partitions: requested, maxWaitMs: 1_000, minBytes: 0, maxBytes: 0 };
@@ -40,7 +40,7 @@ describe('fetch memory limits', () => {
     expect(await later).toBe('answered');
   });
 
-  it('closes a fetch stream when its connection has too many pending partitions (F31)', async () => {
+  it('closes a fetch stream when its connection has too many pending partitions', async () => {
     const { channel, settle } = await serveFetch([]);
     const closedWith: unknown[] = [];
     const start = times(limits.maxReadPartitions * 0.9, atEnd);

@@ -3,7 +3,7 @@ import { fetchService, ListOffsetsResponse } from '../../proto/generated/highwat
 import { limits } from '../../proto/model/limits.ts';
 import { elsewhere, encodedSize, serveFetch } from '../broker/api/fetch/fetch-fixture.ts';
 
-it('Fetch returns an error for each of the maximum number of non-local partitions within 4 MiB', async () => {
+it('a Fetch response stays within 4 MiB when the maximum number of partitions all return errors', async () => {
   const { channel, settle } = await serveFetch([]);
   const partitions = elsewhere(limits.maxRepeatedElements);
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader', partitions } as const;
@@ -18,7 +18,7 @@ it('Fetch returns an error for each of the maximum number of non-local partition
   expect(failed[0]?.failure?.facts.get('leader')).toBe('2');
 });
 
-it('ListOffsets returns an error for each of the maximum number of non-local partitions within 4 MiB', async () => {
+it('a ListOffsets response stays within 4 MiB when the maximum number of partitions all return errors', async () => {
   const { channel, settle } = await serveFetch([]);
   const at = { kind: 'latest', value: true } as const;
   const partitions = elsewhere(limits.maxRepeatedElements).map((partition) => ({

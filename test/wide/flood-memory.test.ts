@@ -19,7 +19,7 @@ interface Outcome {
   readonly heldBytes: number;
 }
 
-it('memory returns to its baseline after gRPC and peer link floods, and calls still succeed', async () => {
+it('memory returns to its baseline after gRPC and inter-node link floods, and calls still succeed', async () => {
   const command = ['--expose-gc', '--import', 'tsx', child];
   const { stdout } = await promisify(execFile)(process.execPath, command, { timeout: 50_000 });
   const outcome = JSON.parse(stdout) as Outcome;

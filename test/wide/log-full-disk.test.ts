@@ -75,7 +75,7 @@ function settled(log: PartitionLog): Promise<LogFailure | undefined> {
 }
 
 describe.skipIf(!canMount)(title, () => {
-  test('fails with DISK_FULL, keeps stored records and resumes when space is freed', async () => {
+  test('a partition log on a full disk rejects appends with DISK_FULL until space is freed', async () => {
     const ballast = `${mountPoint}/ballast`;
     writeFileSync(ballast, Buffer.alloc(300_000));
     const data = await DataDirectory.open(nodeFileSystem(), `${mountPoint}/data`);

@@ -96,7 +96,7 @@ describe('a log that loses its tail while the node runs', () => {
   });
 
   it.each(['leader', 'follower'] as const)(
-    'completes a deletion that is first to find the damage on a %s',
+    'completes a record deletion that discovers the damage on a %s',
     async (role) => {
       const fixture = await withRecords(role);
       await fixture.time.advance(20_000);
@@ -144,7 +144,7 @@ describe('a follower that finds corruption while its ISR expansion is in flight'
     return { time, network, leader, follower, state, replica };
   }
 
-  it('stays suspect and is not elected', async () => {
+  it('is not elected while it may be missing records', async () => {
     const { time, network, leader, state, replica } = await setUp();
     leader.kill();
     await time.advance(5_000);

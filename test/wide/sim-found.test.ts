@@ -25,13 +25,13 @@ it.each([
   120_000,
 );
 
-it('regression seed 348 without fault 5: a partition halted by a final power loss', async () => {
+it('a simulation keeps its invariants when a final power loss leaves a partition offline (seed 348)', async () => {
   const reduction = { ...nothingLeftOut, faults: [1, 2, 3, 4, 6] };
   const { violation } = await simulateCluster(348, { reduction });
   expect(violation).toBeUndefined();
 }, 120_000);
 
-it('regression seed 950148 with --going-back: a replica killed just after its repair', async () => {
+it('a simulation keeps its invariants when a replica is killed just after its repair (seed 950148)', async () => {
   const { violation } = await simulateCluster(950_148, { variants: ['going-back'] });
   expect(violation).toBeUndefined();
 }, 120_000);

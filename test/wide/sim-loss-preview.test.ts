@@ -65,7 +65,7 @@ describe('data loss estimates of cluster elect', () => {
     return { ...fixture, copied };
   }
 
-  it('rank a partial copy by the records it holds', async () => {
+  it('rank a partly replicated log by the records it holds', async () => {
     const { copied, preview, runCli } = await halfCopied('wait');
     expect(await preview()).toMatchObject([
       { node: 3, recordsLostAtLeast: 0 },
@@ -74,7 +74,7 @@ describe('data loss estimates of cluster elect', () => {
     expect((await runCli('t/0 --unclean')).out).toContain('node 3 now leads t/0');
   });
 
-  it('apply to a partial copy with unclean.recovery=longest too', async () => {
+  it('account for a partly replicated log with unclean.recovery=longest', async () => {
     const { time, first, copied, storedAt } = await halfCopied('longest');
     first.start();
     await time.advance(5_000);
@@ -116,7 +116,7 @@ describe('data loss estimates of cluster elect', () => {
     ]);
   });
 
-  it('give way to the current leader when an unclean election is no longer needed', async () => {
+  it('are replaced by the name of the leader when an unclean election is no longer needed', async () => {
     const { time, first, second, third, write, runCli } = await threeReplicas({
       'min.insync.replicas': '1',
     });
@@ -160,7 +160,7 @@ describe('data loss estimates of cluster elect', () => {
     expect((await runCli('t/0 --unclean')).out).toContain('node 4 now leads t/0');
   });
 
-  it('come with working advice when the sole survivor is below min ISR', async () => {
+  it('suggest a command that restores writes when the only surviving replica is below min ISR', async () => {
     const { time, first, second, third, write, runCli } = await threeReplicas({});
     third.kill();
     await write(1, 'all');
@@ -174,7 +174,7 @@ describe('data loss estimates of cluster elect', () => {
     await write(1, 'all');
   });
 
-  it('come without a min ISR warning when another replica is about to follow', async () => {
+  it('omit the min ISR warning when another replica is about to become a follower', async () => {
     const { time, first, second, third, runCli } = await threeReplicas({});
     for (const node of [first, second, third]) node.loseDisk();
     for (const node of [second, third]) node.start();

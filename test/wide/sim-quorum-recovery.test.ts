@@ -104,7 +104,7 @@ describe('quorum recovery that loses replica state changes', () => {
     expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
   });
 
-  it('truncates a replica that missed a forgotten unclean election', async () => {
+  it('truncates a replica that missed an unclean election absent from the recovered metadata', async () => {
     const config = { 'min.insync.replicas': '1' };
     const { admin, run, write, kill, start, recover, outcome } = await setUp([4, 5], config);
     await kill(5);
@@ -118,7 +118,7 @@ describe('quorum recovery that loses replica state changes', () => {
     expect(outcome()).toMatchObject({ ends: [2, 2], inSync: 2 });
   });
 
-  it('truncates a late replica when a lowered min ISR is forgotten', async () => {
+  it('truncates a late replica when the recovered metadata lacks a reduction of min ISR', async () => {
     const { time, admin, run, write, kill, start, recover, outcome } = await setUp([4, 5, 6]);
     await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
     await kill(5, 6);

@@ -67,14 +67,14 @@ describe('a replica that rejoins after an unclean election', () => {
     },
   );
 
-  it('saves the acknowledged records it truncates, even above its checkpointed high watermark', async () => {
+  it('backs up the acknowledged records it truncates, even above its checkpointed high watermark', async () => {
     const { former, failOver, keptOffsets } = await aheadOfSurvivor();
     former.kill();
     await failOver(1);
     expect(await keptOffsets()).toEqual([5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
   });
 
-  it('saves truncated records when the new leader has deleted the common prefix', async () => {
+  it('backs up truncated records when the new leader has deleted the common prefix', async () => {
     const { former, failOver, keptOffsets } = await aheadOfSurvivor();
     former.kill();
     await failOver(8, 12n);
@@ -91,7 +91,7 @@ describe('a replica that rejoins after an unclean election', () => {
     },
   );
 
-  it('saves its compacted log when it is suspect after a power loss', async () => {
+  it('backs up its compacted log when a power loss may have cost it records', async () => {
     const settings = { 'cleanup.policy': 'compact', flush: 'os' };
     const { world, client, run, former, write, failOver, keptOffsets } =
       await aheadOfSurvivor(settings);
@@ -103,7 +103,7 @@ describe('a replica that rejoins after an unclean election', () => {
     expect((await run(client.admin.describeTopic('t'))).partitions[0]?.isr).toContain(former.id);
   });
 
-  it('does not empty a recopied compacted log again while joining the ISR', async () => {
+  it('does not wipe its compacted log a second time while joining the ISR', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
@@ -149,7 +149,7 @@ describe('a replica that rejoins after an unclean election', () => {
     expect(world.reached.get('compacted-log-recopied')).toBe(1);
   });
 
-  it('is not elected with a partial copy after winning that election but never leading', async () => {
+  it('is not elected with an incomplete log, even if it won the unclean election but never led', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
@@ -183,7 +183,7 @@ describe('a replica that rejoins after an unclean election', () => {
   });
 });
 
-describe('an unclean election during a bounded read', () => {
+describe('an unclean election during a read with an end offset', () => {
   /**
    * Both replicas have five records. Five more, of a later epoch, are lost once the read has
    * started. Returns the number of records read and the error code, if any.
@@ -242,7 +242,7 @@ describe('an unclean election during a bounded read', () => {
   });
 });
 
-describe('a member that consumed an epoch unknown to the new leader', () => {
+describe('a consumer that read from a leader epoch unknown to the new leader', () => {
   it.each([
     ['that member', 'fewer', 1],
     ['that member', 'as many', 2],

@@ -42,7 +42,7 @@ describe('wall clocks set a month ahead', () => {
   }
 
   it.each([1, 2, 3, 4])(
-    'expire nothing and are logged when only node %i is ahead',
+    'expire no data and cause a log message when only node %i is ahead',
     async (node) => {
       const { records, groups, world } = await leftAfter([node]);
       expect({ records, groups }).toEqual({ records: 1, groups: 1 });

@@ -87,7 +87,7 @@ describe('unauthenticated clients', () => {
   });
 
   it.each([healthCheck.path, produceService.produce.path, '/no.Such/Method'])(
-    'are disconnected for flooding %s, without affecting other clients (F35)',
+    'are disconnected for flooding %s, without affecting other clients',
     async (path) => {
       const flooders = await openConnections(8);
       const [balancer, fresh, rotated] = [dial(), dial(), dial()];

@@ -67,7 +67,7 @@ export class ClusterRows {
   #changes(
     before: MetadataImage,
     after: MetadataImage,
-  ): Pick<StateMessage, 'topics' | 'partitions' | 'goneTopics'> {
+  ): Pick<StateMessage, 'topics' | 'partitions' | 'deletedTopics'> {
     const { topics, deletedTopics } = deltaBetween(before, after);
     return {
       topics: topics.map(({ topic }) => this.#topicRow(topic)),
@@ -76,7 +76,7 @@ export class ClusterRows {
           partitionRow(this.#getHandle(topic.topicId), topic, change.after),
         ),
       ),
-      goneTopics: deletedTopics.map((topicId) => this.#forget(topicId)),
+      deletedTopics: deletedTopics.map((topicId) => this.#forget(topicId)),
     };
   }
 
@@ -191,10 +191,10 @@ function nodeRows(sample: ClusterSample): NodeRow[] {
       voter: voterStatus(sample, id),
       leaders: hosting?.leaders ?? 0,
       replicas: hosting?.replicas ?? 0,
-      heardMs:
+      statsAgeMs:
         telemetry === undefined ? null : Math.max(0, Math.round(nowMs - telemetry.receivedAt)),
       http: telemetry?.report.http ?? '',
-      figures: telemetry === undefined ? null : toNodeStats(telemetry.report),
+      stats: telemetry === undefined ? null : toNodeStats(telemetry.report),
     };
   });
 }

@@ -105,13 +105,14 @@ async function readPage(
     while (cursor.next() && cursor.offset < (place.to ?? Number.POSITIVE_INFINITY)) {
       if (cursor.offset < place.from) continue;
       // Report the page as truncated only after seeing a record that does not fit.
-      if (records.length >= count || bytes > maxResponseBytes) return { records, isCut: true };
+      if (records.length >= count || bytes > maxResponseBytes)
+        return { records, isTruncated: true };
       const view = toRecordView(cursor);
       records.push(view);
       bytes += JSON.stringify(view).length;
     }
   }
-  return { records, isCut: false };
+  return { records, isTruncated: false };
 }
 
 function parseInteger(text: string, name: string): number {
@@ -152,7 +153,7 @@ function toFieldView(bytes: Buffer | null): FieldView | null {
     form: text === undefined ? 'hex' : 'text',
     shown: text ?? bytes.subarray(0, shownBytes).toString('hex'),
     bytes: bytes.length,
-    isCut: bytes.length > shownBytes,
+    isTruncated: bytes.length > shownBytes,
   };
 }
 

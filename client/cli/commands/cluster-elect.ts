@@ -80,7 +80,7 @@ async function electPartition(client: Client, context: CommandContext): Promise<
   const before = await describePartition(client, target, context);
   checkElection(context, target, before, leader);
   const expected = lostNodes && before?.replicas.filter((id) => !lostNodes.includes(id));
-  const { candidates, hindrance } = await client.admin.elect(target, {
+  const { candidates, blockedReason } = await client.admin.elect(target, {
     unclean: context.has('unclean'),
     dryRun: context.has('dry-run'),
     expectedCandidates: expected ?? [],
@@ -93,7 +93,7 @@ async function electPartition(client: Client, context: CommandContext): Promise<
     if (candidates.length > 0 || before?.leader === undefined) {
       printCandidates(context, candidates);
       warnAboutUnresponsive(context, target, before, candidates);
-    } else printTransferPreview(context, target, before, { wanted, hindrance });
+    } else printTransferPreview(context, target, before, { wanted, blockedReason });
     return exitCodes.ok;
   }
   // Wait even if the target already appeared to lead: that metadata may have been stale.
@@ -180,17 +180,17 @@ function printTransferPreview(
   { output }: CommandContext,
   target: PartitionRef,
   before: PartitionInfo | undefined,
-  preview: { readonly wanted: number | undefined; readonly hindrance: string | undefined },
+  preview: { readonly wanted: number | undefined; readonly blockedReason: string | undefined },
 ): void {
   const { leader, isr = [] } = before ?? {};
-  const { wanted, hindrance } = preview;
+  const { wanted, blockedReason } = preview;
   const isInSync = wanted !== undefined && isr.includes(wanted);
   const facts = { ...target, leader, wanted, isInSync };
-  output.value(hindrance === undefined ? facts : { ...facts, hindrance });
+  output.value(blockedReason === undefined ? facts : { ...facts, blockedReason });
   if (wanted === leader)
     output.print(`node ${wanted} already leads ${target.topic}/${target.partition}`);
-  else if (hindrance !== undefined)
-    output.print(`Leadership would not be transferred: node ${wanted} ${hindrance}.`);
+  else if (blockedReason !== undefined)
+    output.print(`Leadership would not be transferred: node ${wanted} ${blockedReason}.`);
   else if (isInSync) output.print('Leadership would be transferred without data loss.');
   else
     output.print(`Node ${wanted} is not in the ISR. The transfer would wait for it to catch up.`);

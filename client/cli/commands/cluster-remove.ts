@@ -34,10 +34,11 @@ export const clusterRemoveCommand: Command = {
       }
       if (replicasLeft === 0) return exitCodes.ok;
       output.note(`These replicas cannot be moved off node ${node}:`);
-      for (const { topic, partition, replicas, waitsFor, hindrance } of kept) {
+      for (const { topic, partition, replicas, waitsFor, blockedReason } of kept) {
         const fenced =
           waitsFor.length === 0 ? [] : [`is waiting for fenced node ${waitsFor.join(', ')}`];
-        const reason = fenced.concat(hindrance ?? []).join('; ') || 'no other node is available';
+        const reason =
+          fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
         output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);
       }
       reportRemovalContinues(context, node);

@@ -176,7 +176,7 @@ class ReassignmentRunner {
     this.#update(await this.#client.admin.reassignments({ signal }));
     // Blocked reassignments free their slot. Skip targets with a full disk, or everything planned
     // for them would start and then compete for any space that is freed.
-    const fullNodes = new Set([...this.#running.values()].flatMap((move) => move.waitsForRoom));
+    const fullNodes = new Set([...this.#running.values()].flatMap((move) => move.fullDiskNodes));
     for (;;) {
       const index = this.#planned.findIndex((move) => !addsReplicaOn(move, fullNodes));
       const next = this.#planned[index];
@@ -198,9 +198,9 @@ class ReassignmentRunner {
     const output = this.#output;
     const fenced = new Set<number>();
     output.note('No more reassignments will be started. These continue in the background:');
-    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
+    for (const [name, { replicas, waitsFor, blockedReason }] of this.#running) {
       const condition = waitsFor.length === 0 ? '' : `, once node ${waitsFor.join(', ')} is back`;
-      const reason = hindrance === undefined ? '' : `; the partition ${hindrance}`;
+      const reason = blockedReason === undefined ? '' : `; the partition ${blockedReason}`;
       output.note(`  ${name} to ${replicas.join(',')}${condition}${reason}`);
       for (const node of waitsFor) fenced.add(node);
     }
@@ -231,18 +231,18 @@ class ReassignmentRunner {
     left += finished.length;
     for (const [name, move] of finished)
       this.#report(`${name}: ${this.#describeOutcome(move)}, ${--left} left`);
-    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
+    for (const [name, { replicas, waitsFor, blockedReason }] of this.#running) {
       const previous = before.get(name);
       if (previous === undefined)
         this.#report(`${name}: already being reassigned to ${replicas.join(',')}`);
       if (waitsFor.length > 0 && previous?.waitsFor.join() !== waitsFor.join())
         this.#report(`${name}: waiting for node ${waitsFor.join(', ')}, which is fenced`);
       // Report a blocker only on its second poll: every leadership transfer is briefly leaderless.
-      if (hindrance === undefined || hindrance !== previous?.hindrance)
+      if (blockedReason === undefined || blockedReason !== previous?.blockedReason)
         this.#reportedBlocked.delete(name);
       else if (!this.#reportedBlocked.has(name)) {
         this.#reportedBlocked.add(name);
-        this.#report(`${name} ${hindrance}`);
+        this.#report(`${name} ${blockedReason}`);
       }
     }
   }
@@ -263,7 +263,7 @@ class ReassignmentRunner {
       partition,
       replicas: to,
       waitsFor: [],
-      waitsForRoom: [],
+      fullDiskNodes: [],
       isGrowing: true,
     };
     const wasRunning = this.#running.has(name);

@@ -102,8 +102,10 @@ export const clusterFeaturesCommand: Command = {
       const targetLevel = level === undefined ? 0 : parseInteger(level, 'level', 1);
       const result = await client.admin.finaliseFeatures(targetLevel, limits);
       context.output.value({ featureLevel: result.level });
-      if (result.hindrance !== undefined)
-        context.output.note(`Some nodes support a higher feature level, but ${result.hindrance}.`);
+      if (result.blockedReason !== undefined)
+        context.output.note(
+          `Some nodes support a higher feature level, but ${result.blockedReason}.`,
+        );
       return exitCodes.ok;
     }),
 };

@@ -239,7 +239,7 @@ async function listTopics(
   } catch (caught) {
     if (HighwaterError.from(caught).code !== 'CONTROLLER_NOT_AVAILABLE') throw caught;
     output.note('No controller is active. Showing the last known state of the topics.');
-    return admin.listTopics({ asTold: true });
+    return admin.listTopics({ cached: true });
   }
 }
 

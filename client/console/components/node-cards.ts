@@ -50,7 +50,7 @@ function createCard(id: number): Card {
   const state = make('span', { class: 'pill' });
   const roles = make('p', { class: 'card-line' });
   const load = make('p', { class: 'card-line muted' });
-  const figures = make('p', { class: 'card-line muted' });
+  const stats = make('p', { class: 'card-line muted' });
   const problem = make('p', { class: 'card-problem', role: 'alert' });
   const buttons = make('div', {
     class: 'buttons',
@@ -63,7 +63,7 @@ function createCard(id: number): Card {
     make('div', { class: 'card-head' }, make('h3', {}, `Node ${id}`), state),
     roles,
     load,
-    figures,
+    stats,
     buttons,
     problem,
   );
@@ -79,7 +79,7 @@ function createCard(id: number): Card {
         load,
         `leads ${node.leaders} of ${plural(node.replicas, 'replica')}${node.rack === '' ? '' : `, rack ${node.rack}`}`,
       );
-      setText(figures, formatStats(node));
+      setText(stats, formatStats(node));
       const actions = controlled?.offers.join() ?? '';
       if (actions === renderedActions) return;
       renderedActions = actions;
@@ -125,12 +125,12 @@ function nodeStatus(
     return { label: controlled.condition, tone: isMild ? 'warn' : 'bad' };
   }
   if (node.state === 'fenced') return { label: 'fenced', tone: 'bad' };
-  if (node.heardMs === null) return { label: 'no data yet', tone: 'plain' };
-  if (node.heardMs > 1_500)
-    return { label: `silent for ${formatDuration(node.heardMs)}`, tone: 'warn' };
+  if (node.statsAgeMs === null) return { label: 'no data yet', tone: 'plain' };
+  if (node.statsAgeMs > 1_500)
+    return { label: `silent for ${formatDuration(node.statsAgeMs)}`, tone: 'warn' };
   if (node.state === 'stopping') return { label: 'stopping', tone: 'warn' };
   if (node.intent === 'drain') return { label: 'draining', tone: 'warn' };
-  if (node.figures?.isReady === false) return { label: 'not ready', tone: 'warn' };
+  if (node.stats?.isReady === false) return { label: 'not ready', tone: 'warn' };
   if (node.state === 'controller') return { label: 'running', tone: 'good' };
   return { label: 'active', tone: 'good' };
 }
@@ -145,8 +145,8 @@ function formatRoles(node: NodeRow): string {
   return node.state === 'controller' ? voter : ['broker', voter].filter(Boolean).join(', ');
 }
 
-function formatStats({ figures, address }: NodeRow): string {
-  if (figures === null) return address;
-  const loop = formatDuration(figures.loopDelayUs / 1_000);
-  return `${address === '' ? '' : `${address} · `}${formatBytes(figures.residentBytes)} · loop delay ${loop}`;
+function formatStats({ stats, address }: NodeRow): string {
+  if (stats === null) return address;
+  const loop = formatDuration(stats.loopDelayUs / 1_000);
+  return `${address === '' ? '' : `${address} · `}${formatBytes(stats.residentBytes)} · loop delay ${loop}`;
 }

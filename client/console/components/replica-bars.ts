@@ -80,7 +80,7 @@ export class ReplicaBars {
 /** Whether the node has reported its offsets recently. */
 export function isReporting(state: PageState, node: number): boolean {
   const row = state.cluster.nodes.find((candidate) => candidate.id === node);
-  return row?.heardMs !== undefined && row.heardMs !== null && row.heardMs < 1_500;
+  return row?.statsAgeMs !== undefined && row.statsAgeMs !== null && row.statsAgeMs < 1_500;
 }
 
 function createLane(): Lane {

@@ -92,13 +92,13 @@ export function applyMessage(state: ClusterState, message: FeedMessage): void {
 function applyRows(state: ClusterState, message: StateMessage): void {
   const { wallMs, revision, isStale, controller, term, nodes } = message;
   Object.assign(state, { wallMs, revision, isStale, controller, term, nodes });
-  let hasSetChanged = message.isFull || message.goneTopics.length > 0;
+  let hasSetChanged = message.isFull || message.deletedTopics.length > 0;
   if (message.isFull) {
     state.topics.clear();
     state.partitions.clear();
   }
   for (const topic of message.topics) state.topics.set(topic.handle, topic);
-  dropTopics(state, message.goneTopics);
+  dropTopics(state, message.deletedTopics);
   for (const row of message.partitions)
     hasSetChanged = upsertPartition(state, row) || hasSetChanged;
   for (const [topic, partition, node, ...offsets] of message.replicas) {

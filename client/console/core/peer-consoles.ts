@@ -19,7 +19,7 @@ export function findPeerConsoles({ nodes, node }: ClusterState, host: string): P
     (peer) =>
       peer.id !== node &&
       peer.http !== '' &&
-      (peer.heardMs ?? 1e9) < 2_000 &&
+      (peer.statsAgeMs ?? 1e9) < 2_000 &&
       // The same address as this node's must be another machine's loopback.
       consoleHost(peer) !== currentHost,
   );

@@ -42,18 +42,18 @@ export function sampleRates(meter: RateMeter, nodes: readonly NodeRow[], wallMs:
   const isFirst = meter.lastWallMs === 0 || hasClockRewound || elapsed > 10_000;
   meter.lastWallMs = wallMs;
   const sum = { bytes: 0, records: 0, read: 0, counts: [] as number[] };
-  for (const { id, figures, heardMs } of nodes) {
-    if (figures === null || heardMs === null || heardMs > maxStatsAgeMs) {
+  for (const { id, stats, statsAgeMs } of nodes) {
+    if (stats === null || statsAgeMs === null || statsAgeMs > maxStatsAgeMs) {
       meter.last.delete(id);
       continue;
     }
     const previous = meter.last.get(id);
-    meter.last.set(id, figures);
+    meter.last.set(id, stats);
     if (previous === undefined) continue;
-    sum.bytes += counterDelta(figures.producedBytes, previous.producedBytes);
-    sum.records += counterDelta(figures.producedRecords, previous.producedRecords);
-    sum.read += counterDelta(figures.fetchedBytes, previous.fetchedBytes);
-    figures.produceMs.forEach((count, index) => {
+    sum.bytes += counterDelta(stats.producedBytes, previous.producedBytes);
+    sum.records += counterDelta(stats.producedRecords, previous.producedRecords);
+    sum.read += counterDelta(stats.fetchedBytes, previous.fetchedBytes);
+    stats.produceMs.forEach((count, index) => {
       sum.counts[index] =
         (sum.counts[index] ?? 0) + counterDelta(count, previous.produceMs[index] ?? 0);
     });

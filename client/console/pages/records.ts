@@ -93,7 +93,7 @@ class RecordBrowser {
     this.#request = new AbortController();
     const { signal } = this.#request;
     try {
-      const { records, isCut } = await fetchJson<RecordsResponse>(
+      const { records, isTruncated } = await fetchJson<RecordsResponse>(
         `/api/records?${query.toString()}`,
         {
           signal,
@@ -102,7 +102,7 @@ class RecordBrowser {
       if (signal.aborted) return;
       const last = records.at(-1)?.offset;
       this.#next = last === undefined ? from : String(BigInt(last) + 1n);
-      const more = isCut ? ', more available' : ', up to the high watermark';
+      const more = isTruncated ? ', more available' : ', up to the high watermark';
       setText(this.#status, `${plural(records.length, 'record')}${more}`);
       setChildren(this.#list, recordTable(records));
     } catch (error) {
@@ -201,5 +201,5 @@ function field(value: FieldView | null): HTMLElement {
 
 function formatField(value: FieldView | null): string {
   if (value === null) return 'none';
-  return value.isCut ? `${value.shown} … ${value.bytes} bytes in total` : value.shown;
+  return value.isTruncated ? `${value.shown} … ${value.bytes} bytes in total` : value.shown;
 }

@@ -55,7 +55,10 @@ function decompressFramed(
   let at = xerialHeaderBytes;
   while (at < bytes.length) {
     if (blocks.length === maxXerialBlocks)
-      return batchError('CORRUPT_BATCH', `snappy: more than ${maxXerialBlocks} blocks`);
+      return batchError(
+        'CORRUPT_BATCH',
+        `snappy: the frame has more than ${maxXerialBlocks} blocks`,
+      );
     if (bytes.length - at < 4) return batchError('CORRUPT_BATCH', 'snappy: incomplete frame');
     const end = at + 4 + bytes.readUInt32BE(at);
     if (end > bytes.length) return batchError('CORRUPT_BATCH', 'snappy: incomplete block');

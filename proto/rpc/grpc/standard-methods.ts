@@ -55,7 +55,9 @@ function loadMethod(
 function decode(deserialize: (bytes: Buffer) => object, bytes: Buffer, path: string): object {
   return decodeMessage(`a message of ${path}`, bytes, () => {
     if (bytes.length > maxMessageBytes)
-      throw new RangeError(`the limit is ${maxMessageBytes} bytes`);
+      throw new RangeError(
+        `the request has ${bytes.length} bytes; the limit is ${maxMessageBytes} bytes`,
+      );
     return deserialize(bytes);
   });
 }

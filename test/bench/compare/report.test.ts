@@ -19,7 +19,7 @@ const outcome = {
 };
 
 describe('comparison HTML report', () => {
-  test('shows a missed goal with its likely cause', () => {
+  test('shows a missed performance target with its likely cause', () => {
     const page = renderPage(outcome);
     expect(page).toContain(
       '<td>os_1KB_vs_kafka_best</td><td>0.90</td><td>≥ 1.8</td><td>not reached</td>',
@@ -28,7 +28,7 @@ describe('comparison HTML report', () => {
     expect(page).toContain('<td>reached</td>');
   });
 
-  test('shows why a goal was skipped', () => {
+  test('shows why a performance target was not measured', () => {
     expect(renderPage(outcome)).toContain('nats-server is not there');
   });
 
@@ -44,7 +44,7 @@ describe('comparison HTML report', () => {
     expect(renderPage(outcome)).not.toMatch(/(src|href)=|url\(|@import/);
   });
 
-  test('warns that the ratios overstate Highwater', () => {
+  test('warns that the comparison ratios overstate the performance of Highwater', () => {
     expect(renderPage(outcome)).toContain('the ratios overstate Highwater');
   });
 });

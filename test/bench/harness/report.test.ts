@@ -29,7 +29,7 @@ const outcome = {
 };
 
 describe('benchmark report', () => {
-  test('stays valid and shows the reason when a goal is skipped for a missing peer', () => {
+  test('stays valid when a target is skipped because the system to compare against is missing', () => {
     const skipped = { other: 'peer is not installed' };
     const report = makeReport(bench, { ...outcome, skipped }, { machine, invalid: [] });
     expect(report.valid).toBe(true);
@@ -41,7 +41,7 @@ describe('benchmark report', () => {
     expect(table).toContain('--heap-growing-percent=1000');
   });
 
-  test('is invalid when a goal is neither measured nor skipped', () => {
+  test('is invalid when a performance target is neither measured nor skipped', () => {
     const report = makeReport(bench, outcome, { machine, invalid: [] });
     expect(report).toMatchObject({ valid: false, invalid: ['no figure for other'] });
   });

@@ -55,7 +55,7 @@ describe('faultyKeyValueOpener with no active fault', () => {
 });
 
 test.each(['read', 'write', 'sync'] as const)(
-  'FaultyFileSystem fails a %s with EIO and counts the hit',
+  'FaultyFileSystem fails a %s with EIO and counts the injected fault',
   async (kind) => {
     const { gate, file } = await diskWith({ failing: [kind] });
     const operation = {
@@ -76,7 +76,7 @@ test('a full disk accepts a partial write, then fails with ENOSPC and reports no
   expect(await (await inner.open(segmentPath, 'read')).size()).toBe(4);
 });
 
-test('a faulty store rejects every commit after a failed one', async () => {
+test('a fault-injecting key-value store rejects every commit after a failed one', async () => {
   const gate = createGate({ failing: ['commit'] });
   const opener = faultyKeyValueOpener(new MemoryKeyValueStorage().mount(), gate);
   const store = await opener.open('/meta', { durability: 'synced', tables: ['state'] });
@@ -86,7 +86,7 @@ test('a faulty store rejects every commit after a failed one', async () => {
   expect(textOf(store.range('state', {}))).toEqual([]);
 });
 
-test('a faulty store applies delayed commits in call order', async () => {
+test('a fault-injecting key-value store applies delayed commits in call order', async () => {
   const gate = createGate({ slowMs: 30 });
   const opener = faultyKeyValueOpener(new MemoryKeyValueStorage().mount(), gate);
   const store = await opener.open('/meta', { durability: 'synced', tables: ['state'] });
@@ -97,7 +97,7 @@ test('a faulty store applies delayed commits in call order', async () => {
   expect(textOf(store.range('state', {}))).toEqual(['a=second']);
 });
 
-test('DiskFaultWatcher picks up fault changes and reports hits', async () => {
+test('DiskFaultWatcher applies changes to the injected disk faults and reports when they trigger', async () => {
   const { root, dispose } = await scratch();
   const data = `${root}/node-1`;
   setDiskFaults(data, { slowMs: 7 });

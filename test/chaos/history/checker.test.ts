@@ -99,7 +99,7 @@ const mutations: ReadonlyArray<readonly [AnomalyName, string, () => Operation[]]
   ],
 ];
 
-describe('checkHistory', () => {
+describe('chaos test history checker', () => {
   it.each([1, 2, 3, 4, 5])('finds no anomalies in a clean history (seed %i)', (seed) => {
     const report = checkHistory(cleanHistory({ seed: String(seed), sends: 1_000 }));
     expect(report.anomalies).toEqual([]);
@@ -110,7 +110,7 @@ describe('checkHistory', () => {
     expect(findAnomalies(mutate())).toEqual([name]);
   });
 
-  it('reports lost-write and poll-skip when an acknowledged record is never read', () => {
+  it('reports a lost write and a skipped record when an acknowledged record is never read', () => {
     const lost = mapPolls((poll) => ({
       ...poll,
       records: poll.records.filter((record) => !isVictim(record)),
@@ -128,7 +128,7 @@ describe('checkHistory', () => {
     expect(findAnomalies(copies)).toEqual(['duplicate']);
   });
 
-  it('reports poll-skip when one reader misses a record that others read', () => {
+  it('reports a skipped record when one reader misses a record that others read', () => {
     const skipping = mapPolls((poll) =>
       poll.finalReplica === undefined
         ? poll

@@ -33,7 +33,7 @@ describe('admin call retries', () => {
     stop.abort('enough');
   }
 
-  it('reuses the request ID for a retry, but not for the next change', async () => {
+  it('reuse the request ID of the original call, while a new call gets a new ID', async () => {
     const created = hw.admin.createTopic({ name: 'bills' });
     await loseResponse(() => cluster.topics.has('bills'));
     await cluster.run(created);

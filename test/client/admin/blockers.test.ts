@@ -27,7 +27,7 @@ function analyze(change: Partial<Partition>, config: Record<string, string> = {}
 const nodes = (...ids: number[]) => ids.map(nodeId);
 
 describe('reassignment status', () => {
-  it('blames a fenced target replica while too few are in sync to drop the old ones', () => {
+  it('names a fenced target replica as the blocker while the ISR is too small to drop the old replicas', () => {
     const dropping = { leader: nodeId(3), replicas: nodes(3, 2, 1), removing: nodes(1) };
     const move = { ...dropping, isr: nodes(1, 3) };
     expect(analyze(move).waitsFor).toEqual([2]);
@@ -39,7 +39,7 @@ describe('reassignment status', () => {
     expect(analyze({ ...move, removing: nodes(2) }).waitsFor).toEqual([]);
   });
 
-  it('reports a replica as blocked if its partition is leaderless, but not if a node can take it', () => {
+  it('reports a replica of a leaderless partition as impossible to move off its broker', () => {
     const lost = { leader: undefined, replicas: nodes(1, 2), isr: [] };
     expect(findBlockedReplicas(analyze(lost).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
     const movable = { leader: nodeId(1), replicas: nodes(1, 2), isr: nodes(1) };

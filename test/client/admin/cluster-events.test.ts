@@ -34,7 +34,7 @@ describe('Admin.events', () => {
     expect(await cluster.run(pending, 100)).toEqual(end);
   });
 
-  it('keeps following when the client disconnects from a hung broker', async () => {
+  it('keeps streaming events after the client disconnects from a hung broker', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect({ brokers: ['b1:9092'] });
     const events = hw.admin.events({ follow: true })[Symbol.asyncIterator]();

@@ -116,7 +116,7 @@ describe('GroupAdmin.reset', () => {
     expect(cluster.commits).toEqual([3]);
   });
 
-  it('preserves the partition count recorded when the group started', async () => {
+  it('keeps the initial partition count of the group, so that added partitions still count as new', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 1);
     const hw = await cluster.connect();

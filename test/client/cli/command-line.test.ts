@@ -32,7 +32,7 @@ async function runWithEnv(environment: NodeJS.ProcessEnv, ...words: string[]) {
   return { code, out, err };
 }
 
-describe('every command', () => {
+describe('every CLI command', () => {
   it('has help with an example', () => {
     for (const command of loadedCommands) {
       expect(commandHelp(command)).toContain(`Usage: highwater ${command.name}`);
@@ -40,7 +40,7 @@ describe('every command', () => {
     }
   });
 
-  it('can parse its own examples', () => {
+  it('accepts the examples in its own help text', () => {
     for (const command of loadedCommands) {
       for (const example of command.examples) {
         const invocation = example
@@ -135,7 +135,7 @@ describe('runCommandLine', () => {
     expect(code).toBe(1);
   });
 
-  it('validates demo options before running the lesson', async () => {
+  it('rejects invalid options of the demo command before starting the demo', async () => {
     for (const line of ['demo all --stay', 'demo isr --times 2 --stay', 'demo all --record a.html'])
       expect(await run(...line.split(' '))).toMatchObject({ code: 2, out: '' });
     const { code, out, err } = await run('demo', 'isr', '--record', '/dev/null/isr.html');

@@ -13,7 +13,7 @@ function captureOutput(columns?: number) {
 }
 
 describe('Output.status', () => {
-  it('keeps a truncated status line below the notes until it is cleared', () => {
+  it('keeps the terminal status line below other messages until it is cleared', () => {
     const { output, written } = captureOutput(10);
     output.status('a long status');
     output.note('done');

@@ -5,7 +5,7 @@ import { FakeCluster } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { nextRecord } from '../support/records.ts';
 
-describe('LivenessMonitor', () => {
+describe('broker liveness timeout', () => {
   const allowedMs = 2_000;
 
   /**
@@ -34,15 +34,15 @@ describe('LivenessMonitor', () => {
     return failsProbe();
   }
 
-  it('restores the initial timeout after a long run of prompt responses', async () => {
+  it('returns to its initial value after many fast responses', async () => {
     expect(await failsAfterResponses({ tookMs: 10, count: 20 })).toBe(true);
   });
 
-  it('keeps the extended timeout after only a few prompt responses', async () => {
+  it('stays extended after only a few fast responses', async () => {
     expect(await failsAfterResponses({ tookMs: 10, count: 5 })).toBe(false);
   });
 
-  it('keeps the extended timeout while responses are slow', async () => {
+  it('stays extended while responses are slow', async () => {
     expect(await failsAfterResponses({ tookMs: 3_000, count: 20 })).toBe(false);
   });
 });

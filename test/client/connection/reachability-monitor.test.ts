@@ -29,11 +29,11 @@ function follow(readFrom: 'leader' | number = 'leader'): void {
   void reader.batches().next();
 }
 
-describe('ReachabilityMonitor', () => {
+describe('client warnings about unreachable brokers', () => {
   it.each([
     ['does not respond', (node: number) => cluster.hang(node)],
     ['refuses connections', (node: number) => cluster.network.crash(`b${node}`, true)],
-  ])('warns once per broker when a reader needs one that %s', async (_, disconnect) => {
+  ])('are emitted once per broker when a reader needs a broker that %s', async (_, disconnect) => {
     disconnect(2);
     follow();
     await cluster.time.advance(120_000);
@@ -46,7 +46,7 @@ describe('ReachabilityMonitor', () => {
     expect(warned).toEqual([warningFor(2), warningFor(3)]);
   });
 
-  it('warns again if a broker recovers and then becomes unreachable', async () => {
+  it('are repeated if a broker recovers and becomes unreachable again', async () => {
     follow();
     for (const times of [1, 2]) {
       await cluster.time.advance(120_000);
@@ -57,7 +57,7 @@ describe('ReachabilityMonitor', () => {
     }
   });
 
-  it('does not warn about a brief disconnect, a fenced broker or a total outage', async () => {
+  it('are not emitted for a brief disconnect, a fenced broker or a total outage', async () => {
     follow();
     cluster.hang(2);
     await cluster.time.advance(8_000);
@@ -72,7 +72,7 @@ describe('ReachabilityMonitor', () => {
     expect(warned).toEqual([]);
   });
 
-  it('does not count closed readers as failed attempts', async () => {
+  it('do not count closing a reader as a failed connection attempt', async () => {
     const readers = [1, 2, 3].map(() => hw.reader({ topic: 'orders' }));
     for (const reader of readers) void reader.batches().next();
     for (const reader of readers) {
@@ -82,7 +82,7 @@ describe('ReachabilityMonitor', () => {
     expect(warned).toEqual([]);
   });
 
-  it('does not add up two brief disconnects separated by idle time', async () => {
+  it('do not treat two brief disconnects with idle time between them as one outage', async () => {
     for (let outages = 0; outages < 2; outages++) {
       cluster.hang(2);
       const reader = hw.reader({ topic: 'orders', from: { offset: 0n } });

@@ -9,8 +9,8 @@ let cluster: FakeCluster;
 
 afterEach(() => cluster.close());
 
-describe('AssignmentManager', () => {
-  it('reports partitions revoked together in one message', async () => {
+describe('consumer partition assignment', () => {
+  it('acknowledges partitions revoked together in one message to the coordinator', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders', 20);
     const hw = await cluster.connect();
@@ -24,7 +24,7 @@ describe('AssignmentManager', () => {
     expect(cluster.reportedOwned).toEqual([12]);
   });
 
-  it("reopens a restored partition without waiting for another partition's handler", async () => {
+  it('resumes a revoked and reassigned partition without waiting for the handler of another partition', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders', 2);
     const hw = await cluster.connect();
@@ -74,7 +74,7 @@ describe('AssignmentManager', () => {
     expect(cluster.time.pendingCount - before).toBeLessThan(10);
   });
 
-  it('abandons a release when the session is lost, without affecting the new assignment', async () => {
+  it('keeps the new assignment intact when the session is lost during a revocation', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 2);
     const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
@@ -91,7 +91,7 @@ describe('AssignmentManager', () => {
     expect(consumer.assignment).toHaveLength(1);
   });
 
-  it('neither reads nor commits a partition revoked while it is being opened', async () => {
+  it('neither reads nor commits a partition that is revoked before consumption starts', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
@@ -107,7 +107,7 @@ describe('AssignmentManager', () => {
     expect({ events, commits: cluster.commits }).toEqual({ events: [], commits: [] });
   });
 
-  it('opens a partition once if it is revoked and restored while being opened', async () => {
+  it('starts consuming a partition only once if it is revoked and reassigned during startup', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
@@ -160,7 +160,7 @@ describe('a member that regains a partition in a later generation', () => {
     expect(cluster.commits).toEqual(commits);
   });
 
-  it("fails only that partition's commit in a concurrent run", async () => {
+  it('fails the commit of only the regained partition when handlers run concurrently', async () => {
     cluster = new FakeCluster();
     const { topicId } = cluster.createTopic('orders', 2);
     cluster.createTopic('failed');

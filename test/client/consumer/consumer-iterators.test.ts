@@ -9,7 +9,7 @@ let cluster: FakeCluster;
 
 afterEach(() => cluster.close());
 
-describe('exiting a consumer loop', () => {
+describe('breaking out of a for-await loop over a consumer', () => {
   it('leaves later records to the next loop', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
@@ -51,7 +51,7 @@ describe('exiting a consumer loop', () => {
     expect(((await heapAfter(loops)) - before) / loops).toBeLessThan(100);
   });
 
-  it('lets close commit the records before the current one', async () => {
+  it('lets close() commit the records before the one at which the loop exited', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -210,7 +210,7 @@ describe('consumer iteration', () => {
     expect(await cluster.run(takeOne())).toBe('1');
   });
 
-  it('rejects a second loop or a run while a loop is active', async () => {
+  it('rejects a second loop or a run() call while a loop is active', async () => {
     const consumer = await setUp(['1', '2']);
     const loop = consumer[Symbol.asyncIterator]();
     expect((await cluster.run(nextRecord(loop))).text()).toBe('1');
@@ -234,7 +234,7 @@ describe('consumer iteration', () => {
     expect((await cluster.run(first)).text()).toBe('1');
   });
 
-  it('redelivers the record of a failed run', async () => {
+  it('redelivers the record on which a run() handler failed', async () => {
     const consumer = await setUp(['1']);
     const failing = consumer.run(() => {
       throw new Error('no');

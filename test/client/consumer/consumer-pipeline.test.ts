@@ -15,7 +15,7 @@ let cluster: FakeCluster;
 afterEach(() => cluster.close());
 
 describe('a consumer after log truncation', () => {
-  it('throws POSITION_LOST in the next loop if the previous one exited on a record', async () => {
+  it('throws POSITION_LOST in the next for-await loop if the previous loop exited early', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 30);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
@@ -35,7 +35,7 @@ describe('a consumer after log truncation', () => {
     [', after a pause', { count: 40, truncated: 3, isPaused: true }],
     [', at the same log length', { count: 20, truncated: 1, isPaused: false }],
   ])(
-    'detects that older records replaced a whole epoch it had read%s',
+    'detects that a whole leader epoch it had read was replaced by older records%s',
     async (_, { count, truncated, isPaused }) => {
       cluster = new FakeCluster();
       const hw = await withRecords(cluster, count);
@@ -80,7 +80,7 @@ describe('a consumer after log truncation', () => {
     expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
   });
 
-  it('rewinds to where an earlier member began reading the lost epoch', async () => {
+  it('rewinds to the start of a lost leader epoch that a previous group member began reading', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 40);
     const topic = cluster.topics.get('orders');
@@ -134,7 +134,7 @@ describe('a consumer after log truncation', () => {
   });
 });
 
-describe('a consumer overtaken by retention', () => {
+describe('a consumer whose position was deleted by retention', () => {
   const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
 
   /** Lets a consumer prefetch some of 30 records, then deletes the first 25. */
@@ -200,7 +200,7 @@ describe('a consumer overtaken by retention', () => {
     expect(failure).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' });
   });
 
-  it('does not reset a second time when a run fails after the reset', async () => {
+  it('does not reset the offset again when a handler fails after the reset', async () => {
     const handled: number[] = [];
     let isBroken = true;
     let unblock = (): void => undefined;

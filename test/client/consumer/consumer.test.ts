@@ -150,7 +150,7 @@ describe('Consumer.pause', () => {
     expect((await cluster.run(first)).text()).toBe('v');
   });
 
-  it("holds back a run's queued records and resumes them in order", async () => {
+  it('holds back records already queued for the handler until resume()', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders', 2);
     const hw = await cluster.connect();
@@ -195,7 +195,7 @@ describe('Consumer.pause', () => {
     expect(slow).toEqual([]);
   });
 
-  it("keeps handlers in the run's async context after resume", async () => {
+  it('preserves the async context of run() for handlers called after resume()', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();

@@ -86,7 +86,7 @@ describe('dead-lettering', () => {
     expect(found).toEqual(['poison']);
   });
 
-  it('skips a record whose handler fails because the consumer is closing', async () => {
+  it('does not apply to a record whose handler fails because the consumer is closing', async () => {
     const hw = await setUp();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     const stop = new AbortController();
@@ -104,7 +104,7 @@ describe('dead-lettering', () => {
     expect(cluster.commits).toEqual([]);
   });
 
-  it('skips a record that fails after its partition was revoked', async () => {
+  it('does not apply to a record that fails after its partition was revoked', async () => {
     const hw = await setUp();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     const events: string[] = [];
@@ -328,7 +328,7 @@ describe('dead-letter error details', () => {
     await cluster.run(Promise.all([consumer.close(), running]));
   });
 
-  it("appear in the run's error if the dead letter cannot be written", async () => {
+  it('appear in the error from run() if the write to the dead-letter topic fails', async () => {
     const hw = await setUp();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });

@@ -35,7 +35,7 @@ describe('closing a consumer during a coordinator outage', () => {
     expect(consumer.assignment).toEqual([]);
   });
 
-  it('leaves at the new coordinator if the old one hangs', async () => {
+  it('sends the leave request to the new coordinator if the old one hangs', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -158,7 +158,7 @@ describe("a consumer's group session", () => {
     expect(handled).toEqual(['1', '2', '3', '4']);
   });
 
-  it('waits for a pending commit from the lost session before reopening the partition', async () => {
+  it('waits for a pending commit of the previous session before consuming the partition again', async () => {
     const { hw, events, handled } = await member(1_000);
     cluster.acceptsCommits = false;
     cluster.hang(1);
@@ -240,7 +240,7 @@ describe("a consumer's group session", () => {
     ]);
   });
 
-  it('stops a run from starting queued records when it expires during coordinator lookup', async () => {
+  it('stops queued records from reaching the handler if it expires during coordinator lookup', async () => {
     cluster = new FakeCluster(1);
     const hw = await withRecords(cluster, 10);
     const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
@@ -264,7 +264,7 @@ describe("a consumer's group session", () => {
     expect(cluster.commits).toEqual([]);
   });
 
-  it('lets commit() succeed if the lost records were handled again', async () => {
+  it('lets commit() succeed after a rejoin once the uncommitted records were handled again', async () => {
     const { consumer, take } = await lostUncommitted();
     await take(4);
     await cluster.run(consumer.commit());

@@ -51,7 +51,7 @@ function keyPerLane(lanes: number): Buffer[] {
   });
 }
 
-describe('HandlerLanes', () => {
+describe('concurrent record handling in a consumer', () => {
   it("drops a revoked partition's queued records without waiting for another partition's handler", async () => {
     const [slow, revoked] = [partition(0), partition(1)];
     let unblock = (): void => undefined;
@@ -75,7 +75,7 @@ describe('HandlerLanes', () => {
     expect(handled).toEqual([0]);
   });
 
-  it('unblocks a push into a full lane when its partition is revoked', async () => {
+  it('stops waiting to add a record to a full queue when its partition is revoked', async () => {
     const [slow, revoked] = [partition(0), partition(1)];
     let unblock = (): void => undefined;
     const held = new Promise<void>((resolve) => {
@@ -112,7 +112,7 @@ describe('HandlerLanes', () => {
     await lanes.stop();
   });
 
-  it('frees the queue slots of a partition after a seek', async () => {
+  it('frees queue capacity for other partitions when a seek discards queued records', async () => {
     const [moved, other] = [partition(0), partition(1)];
     const lanes = createLanes(1, () => new Promise(() => undefined));
     for (let at = 0; at < 17; at++) await lanes.push(delivery(moved, at));
@@ -123,7 +123,7 @@ describe('HandlerLanes', () => {
     expect(other.tracker.inFlight).toBe(1);
   });
 
-  it('keeps other lanes running behind a stuck handler, up to the byte limit', async () => {
+  it('keeps handling other keys while one handler is stuck, up to the buffer limit', async () => {
     const [stuck, other] = [partition(0), partition(1)];
     const [hot, key] = keyPerLane(2);
     let end = (): void => undefined;
@@ -151,7 +151,7 @@ describe('HandlerLanes', () => {
     expect(stuck.tracker.handled?.offset).toBe(200);
   });
 
-  it('applies the byte limit across all lanes without leaving any idle', async () => {
+  it('shares one buffer limit among all handlers without starving any', async () => {
     const stuck = partition(0);
     const keys = keyPerLane(8);
     const value = Buffer.alloc(500_000);
@@ -198,7 +198,7 @@ describe('HandlerLanes', () => {
     expect(retainedBytes(values)).toBeLessThan(2e6);
   });
 
-  it("parks a paused partition's records and handles them in order on resume", async () => {
+  it('holds the records of a paused partition and handles them in order on resume', async () => {
     const [paused, other] = [partition(0), partition(1)];
     let end = (): void => undefined;
     const held = new Promise<void>((resolve) => {

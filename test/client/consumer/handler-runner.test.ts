@@ -11,7 +11,7 @@ let cluster: FakeCluster;
 afterEach(() => cluster.close());
 
 describe('Consumer.run', () => {
-  it('redelivers queued records in the next run after another partition fails', async () => {
+  it('redelivers queued records in the next run() after a failure on another partition', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 2);
     const hw = await cluster.connect();
@@ -164,7 +164,7 @@ describe('Consumer.run', () => {
     expect(handled).toEqual(['hangs', 'fails', 'later']);
   });
 
-  it('rejects a commit from a handler that outlived its failed run', async () => {
+  it('rejects a commit from a handler that is still running after run() has failed', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -197,7 +197,7 @@ describe('Consumer.run', () => {
     expect(handled).toEqual(['fails', 'hangs']);
   });
 
-  it('abandons an in-flight dead letter when the client closes', async () => {
+  it('abandons an in-flight write to the dead-letter topic when the client closes', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();

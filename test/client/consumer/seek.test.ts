@@ -22,7 +22,7 @@ describe('Consumer.seek', () => {
     return { hw, partition };
   }
 
-  it('still waits for an earlier handler before releasing the partition', async () => {
+  it('does not let a partition be released while a handler from before the seek is running', async () => {
     const { hw } = await clusterWith(3);
     const events: string[] = [];
     const consumer = hw.consumer({
@@ -111,7 +111,7 @@ describe('Consumer.seek', () => {
     end();
   });
 
-  it('backwards prevents an earlier handler from committing records to be replayed', async () => {
+  it('to an earlier offset stops a running handler from committing the records to be replayed', async () => {
     const { hw } = await clusterWith(6);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const ends: (() => void)[] = [];
@@ -133,7 +133,7 @@ describe('Consumer.seek', () => {
   });
 
   it.each(['record', 'batch', 'record of a batch'])(
-    'backwards prevents committing an earlier %s, even after reading past it again',
+    'to an earlier offset prevents committing a %s delivered before the seek',
     async (kind) => {
       const { hw } = await clusterWith(6);
       const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
@@ -159,7 +159,7 @@ describe('Consumer.seek', () => {
     },
   );
 
-  it('forwards from a handler still lets that handler call commit', async () => {
+  it('to a later offset from inside a handler still lets that handler commit', async () => {
     const { hw } = await clusterWith(6);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const run = consumer.run(async (record) => {
@@ -185,7 +185,7 @@ describe('Consumer.seek', () => {
   });
 });
 
-describe('commits around a seek', () => {
+describe('offset commits before and after a seek', () => {
   const lastCommitted = () => cluster.commits.at(-1);
 
   async function consumerOfTenRecords() {

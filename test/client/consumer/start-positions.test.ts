@@ -59,7 +59,7 @@ describe('a group starting from latest', () => {
     expect((await cluster.run(nextRecord(second), 10_000)).text()).toBe('later');
   });
 
-  it("reads a new topic's partition from the beginning if no member had opened it", async () => {
+  it('reads a partition of a new topic from the beginning if no member has consumed it yet', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
     const options = { group: 'billing', topics: ['orders'], from: 'latest' } as const;
@@ -76,7 +76,7 @@ describe('a group starting from latest', () => {
 });
 
 describe('a consumer with unavailable partitions', () => {
-  it('reads the others, and a leaderless one after an election', async () => {
+  it('reads the available partitions while a leaderless one waits for an election', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 3);
     const hw = await cluster.connect();
@@ -97,7 +97,7 @@ describe('a consumer with unavailable partitions', () => {
     expect(texts.sort()).toEqual(['0', '1', '2']);
   });
 
-  it('fails the run on a persistent UNKNOWN_TOPIC and recovers in the next run', async () => {
+  it('recovers in the next run() after failing on a persistent UNKNOWN_TOPIC', async () => {
     cluster = new FakeCluster(1);
     const topic = cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -125,7 +125,7 @@ describe('a consumer with unavailable partitions', () => {
   });
 
   it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
-    'opens a newly assigned partition after a long period of %s',
+    'starts consuming a newly assigned partition after a long period of %s',
     async (code) => {
       cluster = new FakeCluster(1);
       const hw = await withRecords(cluster, 1);
@@ -137,7 +137,7 @@ describe('a consumer with unavailable partitions', () => {
     },
   );
 
-  it('reads the others while one leader is unreachable', async () => {
+  it('reads the other partitions while one leader is unreachable', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 20, 2);
     cluster.hang(2);
@@ -151,7 +151,7 @@ describe('a consumer with unavailable partitions', () => {
     expect(texts).toEqual(numbers(0, 20));
   });
 
-  it('opens each leaderless partition as soon as it gets a leader', async () => {
+  it('starts consuming each leaderless partition as soon as it gets a leader', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 2);
     const hw = await cluster.connect();

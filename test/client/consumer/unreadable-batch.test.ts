@@ -42,7 +42,7 @@ describe('a consumer with an unreadable batch', () => {
   it.each([
     ['whose codec is not installed', 'lz4', 'UNSUPPORTED_COMPRESSION'],
     ['that fails to decompress', 'gzip', 'CORRUPT_BATCH'],
-  ] as const)('fails every run rather than skipping a batch %s', async (_, codec, code) => {
+  ] as const)('fails every run() call rather than skipping a batch %s', async (_, codec, code) => {
     cluster = new FakeCluster();
     const [partition] = cluster.createTopic('orders').partitions;
     const hw = await cluster.connect();

@@ -99,7 +99,7 @@ describe('MetadataWatcher', () => {
     await cluster.run(hw.admin.describeCluster({ timeoutMs: 3_000 }));
   });
 
-  it('forgets its slowest response even if later ones are also slow', async () => {
+  it('shortens its broker timeout when latency drops from very high to moderately high', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     cluster.latencyMs = 1_100;

@@ -25,7 +25,7 @@ function addPartitionSilently(): void {
 }
 
 describe('a partition missing from the cached metadata', () => {
-  it('holds its sends in order until the update arrives', async () => {
+  it('has records sent to it queued in order until the metadata arrives', async () => {
     addPartitionSilently();
     const producer = hw.producer();
     const sent = ['a', 'b'].map((value) => producer.send({ ...target, value }));

@@ -22,9 +22,9 @@ function createWaiters(records: string, notified: string[]): BatchWaiters {
 
 const sorted = (letters: string): string => letters.split('').sort().join('');
 
-describe('BatchWaiters', () => {
+describe('pending sends of a producer batch', () => {
   it.each(['aaaaaa', '......', 'aa.abb', '.aabb.', 'abab.a'])(
-    "notifies exactly each part's waiters wherever the batch %s is split twice",
+    'get the result of the part that holds their records when batch %s is split twice',
     (records) => {
       for (let second = 2; second < records.length; second++) {
         for (let first = 1; first < second; first++) {

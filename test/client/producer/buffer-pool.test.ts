@@ -6,7 +6,7 @@ import { nextBatch } from '../../../proto/records/batch-header.ts';
 const target = 512 * 1024;
 const maxBytes = 8 * 1024 * 1024;
 
-describe('BufferPool', () => {
+describe('producer buffer pool', () => {
   it('reuses a recycled buffer', () => {
     const pool = new BufferPool(target, () => maxBytes);
     const first = pool.acquireForBatch(target);
@@ -35,7 +35,7 @@ describe('BufferPool', () => {
     }
   });
 
-  it('keeps size classes separate', () => {
+  it('pools buffers of different sizes separately', () => {
     const pool = new BufferPool(target, () => maxBytes);
     const small = pool.acquireForBatch(64 * 1024) ?? Buffer.alloc(0);
     pool.recycle(small);
@@ -43,7 +43,7 @@ describe('BufferPool', () => {
     expect(pool.acquireForBatch(64 * 1024) === small).toBe(true);
   });
 
-  it('gets back an outgrown buffer when the batch is sealed', () => {
+  it('reclaims a buffer that a batch outgrew once the batch is closed', () => {
     const pool = new BufferPool(target, () => maxBytes);
     const first = pool.acquireForBatch(20 * 1024);
     const batch = new BatchBuilder({ maxBytes: target, memory: first, allocator: pool });

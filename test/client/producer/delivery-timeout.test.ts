@@ -61,7 +61,7 @@ describe("the producer's delivery timeout", () => {
     expect(await cluster.run(sent)).toMatchObject({ offset: 0n });
   });
 
-  it('expires a record that is backlogged behind a sendBatch', async () => {
+  it('expires a record that is queued behind a sendBatch call', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 2);
     for (const partition of [0, 1]) cluster.elect(topic, partition, undefined);
@@ -76,7 +76,7 @@ describe("the producer's delivery timeout", () => {
     await cluster.run(Promise.all(others));
   });
 
-  it('does not append a backlogged record to a batch that has just expired', async () => {
+  it('does not add a queued record to a batch that has just expired', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
@@ -92,7 +92,7 @@ describe("the producer's delivery timeout", () => {
     expect(topic.partitions[0]?.values()).toEqual(['in time']);
   });
 
-  it('expires a record that is backlogged behind several sendBatch calls', async () => {
+  it('expires a record that is queued behind several sendBatch calls', async () => {
     const producer = await producerWithHungLeader(2_000);
     const batch = [record, record, record, record];
     const others = [1, 2, 3].map(() => rejection(producer.sendBatch(batch)));
@@ -153,7 +153,7 @@ describe("the producer's delivery timeout", () => {
     expect(() => writer.write(record)).toThrow('delivery timed out');
   });
 
-  it('does not restart when a backlogged record begins a topic lookup', async () => {
+  it('does not restart when a queued record begins waiting for topic metadata', async () => {
     const producer = await producerWithHungLeader(2_000);
     cluster.hasController = false;
     for (let count = 0; count < 3; count++) void rejection(producer.send(record));
@@ -185,7 +185,7 @@ describe("the producer's delivery timeout", () => {
     expect(facts['lastCode']).toBe('LEADER_NOT_AVAILABLE');
   });
 
-  it('reports not-written without a leader and maybe-written with a hung one', async () => {
+  it('reports not-written if the partition has no leader, but maybe-written if the leader hangs', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);

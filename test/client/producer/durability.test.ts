@@ -13,8 +13,8 @@ async function setUp(partitions = 1) {
   return { topic, producer: hw.producer({ acks: 'leader' }), partition: topic.partitions[0] };
 }
 
-describe('Receipt.reached', () => {
-  it('resolves at a stronger level, or fails with ACK_TIMEOUT', async () => {
+describe('waiting for a sent record to reach a higher acks level (Receipt.reached)', () => {
+  it('resolves if the level is reached in time and fails with ACK_TIMEOUT otherwise', async () => {
     const { producer, partition } = await setUp();
     const receipt = await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
     expect(await cluster.run(receipt.reached('all'))).toMatchObject({ storedBy: [1, 2, 3] });
@@ -33,7 +33,7 @@ describe('Receipt.reached', () => {
   });
 
   it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED', 'SEMI_SYNC_OFF'] as const)(
-    'reports %s as maybe-written, as does a barrier',
+    'reports %s as maybe-written, like Producer.barrier',
     async (code) => {
       const { producer } = await setUp();
       const receipt = await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
@@ -71,7 +71,7 @@ describe('Receipt.reached', () => {
   });
 });
 
-describe('Producer.barrier', () => {
+describe('waiting for all earlier sends to be durable (Producer.barrier)', () => {
   it('times out while a send to a hung leader is pending', async () => {
     const { producer } = await setUp();
     cluster.hang(1);
@@ -82,7 +82,7 @@ describe('Producer.barrier', () => {
     await cluster.run(sent);
   });
 
-  it('reports lost records once, then covers only later writes', async () => {
+  it('does not report the same lost records again in the next call', async () => {
     const { topic, producer } = await setUp();
     const send = () => cluster.run(producer.send({ topic: 'orders', value: 'v' }));
     for (let sent = 0; sent < 3; sent++) await send();

@@ -44,7 +44,7 @@ describe('ProducerIdManager', () => {
     expect(cluster.nextProducer).toBe(2);
   });
 
-  it('gets a new ID only for the partition whose epochs are exhausted', async () => {
+  it('gets a new producer ID only for the partition that ran out of producer epochs', async () => {
     cluster = new FakeCluster();
     cluster.firstProducerEpoch = 2 ** 15 - 1;
     const { partitions } = cluster.createTopic('orders', 2);

@@ -161,7 +161,7 @@ describe('Producer.close', () => {
     ({ cluster, topic, hw } = await ordersCluster());
   });
 
-  it('fails records waiting for an ID, metadata or memory as not-written, and ends all waits', async () => {
+  it('fails records still waiting for a producer ID, metadata or buffer memory as not-written', async () => {
     cluster.hasController = false;
     const producer = hw.producer({ bufferBytesMax: 10_000 });
     const writer = producer.writer();
@@ -259,7 +259,7 @@ describe('Producer when a topic is recreated', () => {
 
   const record = (value: string, partition = 0) => ({ topic: 'orders', partition, value });
 
-  it('fails batched records and sends backlogged ones to the new topic', async () => {
+  it('sends only the records that were not yet batched to the new topic', async () => {
     const producer = hw.producer({ idempotent: false, bufferBytesMax: 25_000 });
     await cluster.run(producer.send(record('first')));
     for (const partition of topic.partitions) partition.isAckHeld = true;
@@ -277,7 +277,7 @@ describe('Producer when a topic is recreated', () => {
   });
 
   it.each([{ atomic: true }, { atomic: false }])(
-    'keeps records in order behind an earlier partition lookup: %o',
+    'keeps records in order while an earlier send waits for partition metadata: %o',
     async (options) => {
       const producer = hw.producer();
       await cluster.run(producer.send(record('first')));
@@ -323,7 +323,7 @@ describe('Producer with unusual input', () => {
     expect(error).toMatchObject({ ...invalid, message: 'the partitioner threw: oops' });
   });
 
-  it('orders records sent by the partitioner after those being partitioned', async () => {
+  it('writes a record sent from inside a custom partitioner after the records being partitioned', async () => {
     const sent: Promise<unknown>[] = [];
     const producer: Producer = await setUp({
       partitioner: ({ value }) => {
@@ -337,7 +337,7 @@ describe('Producer with unusual input', () => {
     expect(written()).toEqual(['v', 'a', 'b', 'aside']);
   });
 
-  it("keeps order and receipts when a record's getter sends another record", async () => {
+  it('keeps records in order when a property getter of a record calls send()', async () => {
     const producer = await setUp();
     await cluster.run(producer.send(record));
     let reads = 0;

@@ -11,7 +11,7 @@ let cluster: FakeCluster;
 let topic: FakeTopic;
 let hw: Client;
 
-describe('RecordAccumulator memory limit', () => {
+describe('producer buffer memory limit', () => {
   const bufferBytesMax = 64 * 1024;
 
   afterEach(() => cluster.close());
@@ -58,7 +58,7 @@ describe('RecordAccumulator memory limit', () => {
     expect(partition?.values()).toHaveLength(2);
   });
 
-  it('releases the backlog memory of a record that fails with UNKNOWN_PARTITION', async () => {
+  it('frees the memory of a queued record that fails with UNKNOWN_PARTITION', async () => {
     const { producer, fill, freeMemory } = await setUp();
     for (let round = 0; round < 4; round++) {
       const filling = fill();
@@ -72,7 +72,7 @@ describe('RecordAccumulator memory limit', () => {
   });
 
   it.each([{ atomic: true }, { atomic: false }])(
-    'cancels a backlogged sendBatch as not-written on abort: %o',
+    'fails a sendBatch as not-written if it is aborted while waiting for memory: %o',
     async ({ atomic }) => {
       const { producer, fill, freeMemory } = await setUp();
       const filling = fill();
@@ -90,7 +90,7 @@ describe('RecordAccumulator memory limit', () => {
     },
   );
 
-  it('never writes a backlogged record that was aborted', async () => {
+  it('never writes a record that was aborted while waiting for memory', async () => {
     const { producer, partition, fill, freeMemory } = await setUp();
     const filling = fill();
     await cluster.time.advance(200);
@@ -106,7 +106,7 @@ describe('RecordAccumulator memory limit', () => {
     expect(partition?.values()).toHaveLength(1);
   });
 
-  it('keeps a backlogged atomic batch ahead of later sends', async () => {
+  it('keeps an atomic batch that waits for memory ahead of later sends', async () => {
     const { producer, partition, fill, freeMemory } = await setUp();
     const filling = fill();
     await cluster.time.advance(200);
@@ -117,7 +117,7 @@ describe('RecordAccumulator memory limit', () => {
     expect(partition?.values().slice(1)).toEqual(['1', '2']);
   });
 
-  it('cancels an atomic batch as maybe-written once it has left the backlog', async () => {
+  it('fails an atomic batch as maybe-written if it is aborted after entering the buffer', async () => {
     const { producer, fill, freeMemory } = await setUp();
     const stop = new AbortController();
     const filling = fill();
@@ -136,7 +136,7 @@ describe('RecordAccumulator memory limit', () => {
     cluster.unhang(1);
   });
 
-  it('admits a sendBatch larger than the buffer to a topic that needs a lookup', async () => {
+  it('admits a sendBatch larger than the buffer when the topic metadata is not cached', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
     const producer = hw.producer({ bufferBytesMax });
@@ -179,7 +179,7 @@ describe('RecordAccumulator memory limit', () => {
     await cluster.run(first);
   });
 
-  it('preserves the bytes and send time of a backlogged record', async () => {
+  it('preserves the contents and timestamp of a record that waits for memory', async () => {
     const { producer, partition, fill, freeMemory } = await setUp();
     const filling = fill();
     await cluster.time.advance(200);
@@ -195,7 +195,7 @@ describe('RecordAccumulator memory limit', () => {
     expect(partition?.batches.at(-1)?.header.maxTimestamp).toBe(sentMs);
   });
 
-  it('never overloads callers of ready() or a bulk writer during a topic lookup', async () => {
+  it('never fails senders that respect backpressure with OVERLOADED during a topic lookup', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
     const record = { topic: 'new', value: Buffer.alloc(1_000) };
@@ -220,7 +220,7 @@ describe('RecordAccumulator memory limit', () => {
     expect(await cluster.run(writeAll())).toMatchObject({ written: 100 });
   });
 
-  it('holds while brokers hang, failing excess sends with OVERLOADED', async () => {
+  it('fails excess sends with OVERLOADED while brokers hang', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -254,14 +254,14 @@ describe('RecordAccumulator memory limit', () => {
   });
 });
 
-describe('RecordBacklog', () => {
+describe('records waiting to enter the producer buffer', () => {
   const record = { topic: 'orders', value: 'v' };
 
   beforeEach(async () => {
     ({ cluster, topic, hw } = await ordersCluster());
   });
 
-  it('flush waits for a record whose topic lookup completes in the same tick', async () => {
+  it('are awaited by flush() even if their topic lookup completes in the same tick', async () => {
     const backlog = new RecordBacklog();
     const callbacks = {
       validate: () => undefined,
@@ -344,7 +344,7 @@ describe('a producer after max.message.bytes is lowered', () => {
     expect(topic.partitions[0]?.values()).toEqual([]);
   });
 
-  it("counts a bulk writer's interleaved records once across splits", async () => {
+  it('counts each BulkWriter record once when a batch shared with other sends is split', async () => {
     const producer = hw.producer();
     const writer = producer.writer();
     const sends: Promise<bigint>[] = [];
@@ -359,7 +359,7 @@ describe('a producer after max.message.bytes is lowered', () => {
     expect(await cluster.run(Promise.all(sends))).toEqual([2n, 7n, 12n, 17n]);
   });
 
-  it('fails only the oversized records and keeps their neighbor intact', async () => {
+  it('fails only the records that exceed the new limit', async () => {
     const producer = hw.producer({ bufferBytesMax: 10_000 });
     const small = { key: 'k', value: 'v', headers: { h: Buffer.from('1') }, timestamp: 7 };
     let sends: Promise<unknown>[] = [];

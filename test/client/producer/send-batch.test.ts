@@ -16,7 +16,7 @@ describe('atomic sendBatch', () => {
     return { topic, producer: hw.producer({ acks: 'leader' }), partition: topic.partitions[0] };
   }
 
-  it('writes its own batch to a single partition', async () => {
+  it('writes its records to one partition in a batch that no other send shares', async () => {
     const { producer, partition } = await setUp();
     void producer.send({ topic: 'orders', value: 'before' });
     const records = ['a', 'b', 'c'].map((value) => ({ topic: 'orders', value }));
@@ -113,7 +113,7 @@ describe('a large sendBatch', () => {
 
   const inOrder = Array.from({ length: count }, (_, at) => String(at));
 
-  it('is appended over several ticks without being overtaken', async () => {
+  it('stays ahead of later sends although it is buffered over several event-loop ticks', async () => {
     const { producer, records, stored } = await setUp();
     const sent = producer.sendBatch(records);
     const later = producer.send({ topic: 'orders', value: 'later' });
@@ -157,7 +157,7 @@ describe('a large sendBatch', () => {
     expect(stored().length).toBeLessThan(count);
   });
 
-  it('fails only a record whose getter throws in a later tick', async () => {
+  it('fails only the affected record when a property getter throws partway through', async () => {
     const { producer, records, stored } = await setUp();
     const throwing = {
       topic: 'orders',

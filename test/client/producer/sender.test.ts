@@ -72,12 +72,12 @@ describe('producer request batching', () => {
   });
 });
 
-describe('Sender with a leaderless partition', () => {
+describe('a producer with a leaderless partition', () => {
   const record = { topic: 'orders', value: Buffer.alloc(10_000) };
 
   afterEach(() => cluster.close());
 
-  it('learns of the new leader even if the metadata broker hangs', async () => {
+  it('learns of the new leader even if the broker it gets metadata from hangs', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
@@ -128,7 +128,7 @@ describe('producer failover', () => {
     expect(retries[0]).toMatchObject({ topic: 'orders', partition: 0, error: expectedError });
   });
 
-  it('reports a shared connection that another producer dropped', async () => {
+  it('reports the disconnect when another producer drops the connection they share', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -143,7 +143,7 @@ describe('producer failover', () => {
     await cluster.run(Promise.allSettled([...sends, ...sendAll(second, 1, 2)]));
     expect([...messages]).toEqual([
       'b1:9092: the broker did not respond to a health probe; closing the connection',
-      'b1:9092: the connection was dropped',
+      'b1:9092: the connection to the broker was dropped',
     ]);
   });
 
@@ -256,7 +256,7 @@ describe('producer failover', () => {
     expect(values(topic)).toEqual(numbers(10));
   });
 
-  it('resumes on a new connection after dropping a stream that was full', async () => {
+  it('resumes on a new connection after dropping a stream that was blocked by backpressure', async () => {
     cluster = new FakeCluster(1);
     const topic = cluster.createTopic('orders', 4);
     const hw = await cluster.connect();
@@ -289,7 +289,7 @@ describe('producer failover', () => {
     expect(cluster.brokers.get(nodeId(1))?.requests).toBe(1);
   });
 
-  it('follows the metadata after NOT_LEADER', async () => {
+  it('retries at the leader named in the metadata after NOT_LEADER', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     const hw = await cluster.connect();
@@ -303,7 +303,7 @@ describe('producer failover', () => {
     expect(values(topic)).toEqual(numbers(4));
   });
 
-  it('fails uncertain records and continues when the new leader has lost data', async () => {
+  it('fails only the records with an unknown outcome when the new leader has lost data', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     const [partition] = topic.partitions;
@@ -358,7 +358,7 @@ describe('producer failover', () => {
   });
 });
 
-describe('Sender after a leader change', () => {
+describe('a producer after a leader change', () => {
   it('sends a lingering record to the new leader', async () => {
     const { cluster, topic, hw } = await ordersCluster();
     cluster.grow(topic, 3);
@@ -434,7 +434,7 @@ describe('Sender after a leader change', () => {
   });
 });
 
-describe('streamClosedError', () => {
+describe('the error for a closed produce stream', () => {
   it.each([
     ['CONNECTION_LOST', 'not-written', 'CONNECTION_LOST', 'not-written'],
     ['CONNECTION_LOST', 'maybe-written', 'CONNECTION_LOST', 'maybe-written'],

@@ -138,15 +138,19 @@ describe('sticky partitioning with unreachable leaders', () => {
   it.each([
     ['before', true],
     ['after', false],
-  ])('also avoids the leader in topics first written %s the failure', async (_, isKnown) => {
-    const { producer } = await setUp(3);
-    const topics = Array.from({ length: 30 }, (_, at) => cluster.createTopic(`t${at}`, 3).name);
-    const sendAll = () => cluster.run(Promise.all(topics.map((topic) => producer.send({ topic }))));
-    if (isKnown) await sendAll();
-    faults['has crashed'].begin();
-    await cluster.time.advance(1_000);
-    expect(new Set((await sendAll()).map(({ partition }) => partition))).toEqual(new Set([0, 2]));
-  });
+  ])(
+    'avoids an unreachable leader in other topics first written %s the failure',
+    async (_, isKnown) => {
+      const { producer } = await setUp(3);
+      const topics = Array.from({ length: 30 }, (_, at) => cluster.createTopic(`t${at}`, 3).name);
+      const sendAll = () =>
+        cluster.run(Promise.all(topics.map((topic) => producer.send({ topic }))));
+      if (isKnown) await sendAll();
+      faults['has crashed'].begin();
+      await cluster.time.advance(1_000);
+      expect(new Set((await sendAll()).map(({ partition }) => partition))).toEqual(new Set([0, 2]));
+    },
+  );
 
   it.each([
     ['leader', 0],

@@ -102,7 +102,7 @@ describe('a consumer in a CPU-bound process', () => {
     },
   );
 
-  it('yields between concurrent lanes that wake together', async () => {
+  it('yields to the event loop between concurrent handlers that become ready together', async () => {
     const { consumer, events, compute, wait, write } = await busyMember(8_000);
     const handle = (): Promise<void> => {
       compute(4_500);

@@ -24,7 +24,7 @@ describe('fetch flow control', () => {
 
   afterEach(() => cluster.close());
 
-  it('buffers about prefetchBytesMax at most when the loop stalls', async () => {
+  it('stops fetching near prefetchBytesMax when the application stops reading', async () => {
     cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
     const producer = hw.producer();
@@ -44,7 +44,7 @@ describe('fetch flow control', () => {
     expect(reader.bufferedBytes).toBeLessThan(2 * batchBytes);
   });
 
-  it('gives a slow broker its share of the credit', async () => {
+  it('gives a slow broker its share of the prefetch buffer', async () => {
     cluster.createTopic('orders', 3);
     const hw = await cluster.connect();
     const producer = hw.producer();
@@ -217,7 +217,7 @@ describe('reader failover', () => {
 describe("a reader's offset reset", () => {
   afterEach(() => cluster.close());
 
-  it('happens once when retention passes the reader during a broker outage', async () => {
+  it('happens only once when retention deletes its position during a broker outage', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 10);
     const { texts } = collect(hw, { topic: 'orders', readFrom: 2, onOutOfRange: 'earliest' });
@@ -238,7 +238,7 @@ describe("a reader's offset reset", () => {
     expect(texts).toEqual([...numbers(0, 10), ...numbers(20, 40)]);
   });
 
-  it('counts a partition as caught up if it lands beyond the end of the read', async () => {
+  it('marks a partition as caught up if the new offset is past the requested end', async () => {
     cluster = new FakeCluster();
     const hw = await withRecords(cluster, 30, 2);
     const [partition] = cluster.topics.get('orders')?.partitions ?? [];
@@ -303,7 +303,7 @@ describe('Fetcher error handling', () => {
     expect(texts).toEqual(numbers(0, 30));
   });
 
-  it('waits indefinitely for a leader to reset the offset of an unbounded read', async () => {
+  it('waits indefinitely for a leader when a read without an end offset needs an offset reset', async () => {
     const { cluster, topic, hw } = await ordersCluster();
     await writeRecords({ cluster, hw }, 0, 10);
     cluster.elect(topic, 0, undefined);
@@ -316,7 +316,7 @@ describe('Fetcher error handling', () => {
     expect(texts).toEqual(numbers(0, 10));
   });
 
-  it('fails the offset reset of a bounded read if no leader is elected', async () => {
+  it('fails a read with an end offset if it needs an offset reset and no leader is elected', async () => {
     const { cluster, topic, hw } = await ordersCluster();
     await writeRecords({ cluster, hw }, 0, 10);
     cluster.elect(topic, 0, undefined);

@@ -21,7 +21,7 @@ let cluster: FakeCluster;
 
 afterEach(() => cluster.close());
 
-describe("a reader's range", () => {
+describe('the offset range of a reader', () => {
   beforeEach(() => {
     cluster = new FakeCluster();
   });
@@ -56,7 +56,7 @@ describe("a reader's range", () => {
     expect(await cluster.run(read(1_000n))).toHaveLength(20);
   });
 
-  it("includes the session's writes above the high watermark, except at level any", async () => {
+  it('includes writes of the same client above the high watermark, unless the read level is "any"', async () => {
     const hw = await withRecords(cluster, 20);
     const [partition] = cluster.topics.get('orders')?.partitions ?? [];
     if (partition !== undefined) partition.watermark = offset(10);
@@ -135,7 +135,7 @@ describe('a reader starting with an unavailable partition', () => {
     ['earliest', 0],
     [{ timestamp: 1_005 }, 5],
   ] as const)(
-    'reads the others from %o, and the leaderless one after an election',
+    'reads the available partitions from %o while the leaderless one waits for an election',
     async (from, first) => {
       await elect(undefined, 10);
       const { texts } = collect(hw, { topic: 'orders', from });
@@ -147,7 +147,7 @@ describe('a reader starting with an unavailable partition', () => {
     },
   );
 
-  it('reads the others while one leader hangs', async () => {
+  it('reads the other partitions while one leader hangs', async () => {
     cluster.hang(2);
     const { texts } = collect(hw, { topic: 'orders' });
     await cluster.time.advance(2_000);
@@ -167,7 +167,7 @@ describe('a reader starting with an unavailable partition', () => {
     expect((await cluster.run(first, 1_000)).text()).toBe('30');
   });
 
-  it('does not finish a bounded read without that partition', async () => {
+  it('does not finish a read with an end offset until that partition has been read', async () => {
     await elect(undefined, 10);
     const { texts, failed } = collect(hw, { topic: 'orders', follow: false });
     await cluster.time.advance(5_000);
@@ -177,7 +177,7 @@ describe('a reader starting with an unavailable partition', () => {
     expect(texts).toEqual(numbers(0, 20));
   });
 
-  it('fails a bounded read after the other partitions if no leader is elected', async () => {
+  it('fails a read with an end offset only after delivering the other partitions', async () => {
     await elect(undefined, 10);
     const { texts, failed } = collect(hw, { topic: 'orders', follow: false });
     expect(await cluster.run(rejection(failed), 40_000)).toMatchObject({

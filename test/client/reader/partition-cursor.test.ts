@@ -38,7 +38,7 @@ describe("a reader's truncation detection", () => {
     expect(again.map((record) => record.text())).toEqual(numbers(0, 20));
   });
 
-  it('reports a truncation below the start even if nothing was read', async () => {
+  it('reports a truncation below the starting offset even if nothing was read', async () => {
     const hw = await withRecords(cluster, 30);
     const { failed } = collect(hw, { topic: 'orders', session: new Session(), from: 'latest' });
     await cluster.time.advance(50);
@@ -52,7 +52,7 @@ describe("a reader's truncation detection", () => {
     expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '20' } });
   });
 
-  it('fails a bounded read whose end was truncated instead of waiting', async () => {
+  it('fails instead of waiting when the log is truncated below the requested end offset', async () => {
     const hw = await withRecords(cluster, 30);
     const options = { topic: 'orders', session: new Session(), prefetchBytesMax: 1 };
     const reader = hw.reader({ ...options, follow: false });
@@ -66,7 +66,7 @@ describe("a reader's truncation detection", () => {
     expect(await cluster.run(rejection(rest), 10_000)).toMatchObject({ code: 'POSITION_LOST' });
   });
 
-  it("reports a truncated end but keeps the session's earlier writes", async () => {
+  it('keeps the read-your-writes position when only later records were truncated', async () => {
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
     if (topic === undefined) throw new Error('the topic is missing');
@@ -84,7 +84,7 @@ describe("a reader's truncation detection", () => {
     expect(hw.session().positionOf(topic.topicId, partitionNumber(0))?.offset).toBe(30);
   });
 
-  it("reports the loss of the session's writes even if the log has grown past them", async () => {
+  it('reports that writes of the same client were lost even if the log has grown past them', async () => {
     const hw = await withRecords(cluster, 30);
     const topic = cluster.topics.get('orders');
     if (topic === undefined) throw new Error('the topic is missing');
@@ -98,7 +98,7 @@ describe("a reader's truncation detection", () => {
   });
 });
 
-describe("a reader's session after a truncation", () => {
+describe('a read-your-writes session after log truncation', () => {
   /** Truncates the last 10 of 30 buffered records after the reader has delivered the first. */
   async function truncateUnderSlowReader() {
     cluster = new FakeCluster();
@@ -129,7 +129,7 @@ describe("a reader's session after a truncation", () => {
     expect(await cluster.run(rejection(reading))).toMatchObject({ code: 'POSITION_LOST' });
   });
 
-  it('keeps writes made after the truncation', async () => {
+  it('keeps tracking writes made after the truncation', async () => {
     const { hw, topic, readUntilError } = await truncateUnderSlowReader();
     await writeRecords({ cluster, hw }, 20, 40);
     expect(await readUntilError()).toMatchObject({ code: 'POSITION_LOST' });

@@ -126,7 +126,7 @@ describe('Reader shutdown', () => {
     expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
   });
 
-  it('throws CANCELLED for an aborted bounded read that was fully buffered', async () => {
+  it('throws CANCELLED on abort even if all remaining records are already buffered', async () => {
     const { hw } = await setUp(10);
     const stop = new AbortController();
     const reader = hw.reader({ topic: 'orders', to: 'latest', signal: stop.signal });
@@ -303,7 +303,7 @@ describe('Reader iteration', () => {
     expect(await cluster.run(rejection(closed.caughtUp()))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('is caught up after a bounded read that includes an empty partition', async () => {
+  it('reports being caught up after reading to the end of a topic with an empty partition', async () => {
     const hw = await setUp();
     const topic = cluster.topics.get('orders');
     if (topic !== undefined) cluster.grow(topic, 2);
@@ -315,7 +315,7 @@ describe('Reader iteration', () => {
     await cluster.run(reader.caughtUp());
   });
 
-  it('applies onOutOfRange when a bounded read starts beyond the end', async () => {
+  it('applies onOutOfRange when a read with an end offset starts beyond the log end', async () => {
     const hw = await setUp();
     const read = async (onOutOfRange: 'fail' | 'earliest' | 'latest'): Promise<string[]> => {
       const texts: string[] = [];

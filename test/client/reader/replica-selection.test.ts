@@ -39,7 +39,7 @@ describe('a reader with readFrom nearest', () => {
     expect(await cluster.run(records, 10_000)).toHaveLength(10);
   });
 
-  it('leaves its rack while the local replica is down, and then returns', async () => {
+  it('fetches from another rack only while the replica in its own rack is down', async () => {
     const hw = await withRecords(cluster, 10);
     const { texts } = collect(hw, near);
     expect(await serving()).toEqual([3]);
@@ -73,7 +73,7 @@ describe('a reader with readFrom nearest', () => {
     expect(await serving()).toEqual([1, 2, 3]);
   });
 
-  it('follows the leader at level leader', async () => {
+  it('fetches from the current leader when the read level is "leader"', async () => {
     collect(await withRecords(cluster, 10), { ...near, level: 'leader' });
     expect(await serving()).toEqual([1]);
     cluster.drain(nodeId(1));
@@ -103,7 +103,7 @@ describe('a reader pinned to a node', () => {
     expect(await cluster.run(rejection(failed), 10_000)).toMatchObject({ code: 'INVALID_REQUEST' });
   });
 
-  it('ignores the reassignment when its level reads from the leader', async () => {
+  it('is unaffected by losing that replica when its read level requires the leader', async () => {
     const hw = await withRecords(cluster, 10);
     const { texts } = collect(hw, { topic: 'orders', readFrom: 3, level: 'leader' });
     await cluster.time.advance(50);

@@ -59,7 +59,7 @@ describe('decoding untrusted input', () => {
     ['a length of -1', [0x22, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
     ['a length of 2^31 - 1', [0x22, 0xff, 0xff, 0xff, 0xff, 0x07]],
     ['a field that overruns its message', [0x22, 0x02, 0x0a, 0x05, 0, 0, 0, 0, 0]],
-  ])('rejects %s with INVALID_REQUEST (F11)', (_what, bytes) => {
+  ])('rejects %s with INVALID_REQUEST', (_what, bytes) => {
     expect(captureError(() => ProduceRequest.decode(Buffer.from(bytes)))).toMatchObject(
       invalidRequest,
     );
@@ -71,39 +71,36 @@ describe('decoding untrusted input', () => {
     ['Fetch', FetchRequest, 5],
     ['FetchStream', FetchStreamRequest, 4],
     ['ListOffsets', ListOffsetsRequest, 2],
-  ])(
-    'rejects an unknown acks or read level in %s instead of weakening it (F11)',
-    (_, codec, id) => {
-      expect(() => codec.decode(Buffer.of(id * 8, 0))).not.toThrow();
-      expect(() => codec.decode(Buffer.of(id * 8, 4))).not.toThrow();
-      const caught = captureError(() => codec.decode(Buffer.of(id * 8, 5)));
-      expect(caught).toMatchObject(invalidRequest);
-      expect(String(caught)).toContain('5 is not known');
-    },
-  );
+  ])('rejects an unknown acks or read level in %s instead of weakening it', (_, codec, id) => {
+    expect(() => codec.decode(Buffer.of(id * 8, 0))).not.toThrow();
+    expect(() => codec.decode(Buffer.of(id * 8, 4))).not.toThrow();
+    const caught = captureError(() => codec.decode(Buffer.of(id * 8, 5)));
+    expect(caught).toMatchObject(invalidRequest);
+    expect(String(caught)).toContain('5 is not known');
+  });
 
   it('decodes an unknown value of an open enum as unspecified', () => {
     expect(RaftEntryKind.fromWire(99)).toBe('unspecified');
   });
 
-  it('skips a field with an unexpected wire type (F11)', () => {
+  it('skips a field with an unexpected wire type', () => {
     const asText = Buffer.concat([field(10, Buffer.from('text')), Buffer.of(tag.requestId, 5)]);
     expect(ProduceRequest.decode(asText).requestId).toBe(5);
   });
 
-  it('rejects a map entry that overruns its length (F11)', () => {
+  it('rejects a map entry that overruns its length', () => {
     const entry = Buffer.of(34, 3, 10, 5, 1, 1, 1, 1, 1);
     expect(captureError(() => Failure.decode(entry))).toMatchObject(invalidRequest);
   });
 
-  it('skips unknown groups up to depth 100 and rejects deeper ones (F12)', () => {
+  it('skips unknown protobuf groups only up to a nesting depth of 100', () => {
     expect(PlainRecord.decode(groups(100)).headers).toEqual([]);
     for (const depth of [102, 10_000, 200_000]) {
       expect(captureError(() => PlainRecord.decode(groups(depth)))).toMatchObject(invalidRequest);
     }
   });
 
-  it('rejects a repeated field over the element limit (F13)', () => {
+  it('rejects a repeated field over the element limit', () => {
     const write = field(tag.partitions, Buffer.alloc(0));
     const many = Buffer.concat(Array.from({ length: limits.maxRepeatedElements + 1 }, () => write));
     expect(ProduceRequest.decode(many.subarray(write.length)).partitions).toHaveLength(
@@ -112,7 +109,7 @@ describe('decoding untrusted input', () => {
     expect(captureError(() => ProduceRequest.decode(many))).toMatchObject(invalidRequest);
   });
 
-  it('rejects a packed list over the element limit (F13)', () => {
+  it('rejects a packed list over the element limit', () => {
     const assignment = field(50, field(10, Buffer.alloc(4 * 1024 * 1024, 1)));
     expect(captureError(() => CreateTopicRequest.decode(assignment))).toMatchObject(invalidRequest);
   });
@@ -122,19 +119,19 @@ describe('decoding untrusted input', () => {
     ['a bytes field', PlainRecord, Buffer.of(10, 0)],
     ['a string field', CreateTopicRequest, Buffer.of(18, 0)],
     ['the service name of a health check', healthCheck.request, Buffer.of(10, 0)],
-  ])('rejects %s repeated millions of times (F13)', (_what, codec, once) => {
+  ])('rejects %s repeated millions of times', (_what, codec, once) => {
     const many = Buffer.alloc(once.length * (limits.maxMessageValues + 1), once);
     expect(() => codec.decode(many.subarray(once.length))).not.toThrow();
     expect(captureError(() => codec.decode(many))).toMatchObject(invalidRequest);
   });
 
-  it('rejects millions of numbers spread over many lists (F13)', () => {
+  it('rejects millions of numbers spread over many lists', () => {
     const assignment = field(50, field(10, Buffer.alloc(limits.maxRepeatedElements, 1)));
     const many = Buffer.alloc(assignment.length * 101, assignment);
     expect(captureError(() => CreateTopicRequest.decode(many))).toMatchObject(invalidRequest);
   });
 
-  it('rejects nested lists over the total message limit without exhausting memory (F13)', () => {
+  it('rejects nested lists over the total message limit without exhausting memory', () => {
     const record = field(tag.records, Buffer.alloc(0));
     const list = Buffer.concat(Array.from({ length: 19_000 }, () => record));
     const partition = field(tag.partitions, list);

@@ -12,9 +12,9 @@ afterEach(async () => {
   await world.close();
 });
 
-describe('DialScheduler', () => {
+describe('reconnect backoff between nodes', () => {
   test.each(['before', 'after'])(
-    'skips the backoff for a stream opened %s the restarted peer dials in',
+    'is skipped for a stream opened %s the restarted peer connects to this node',
     async (when) => {
       const a = await world.node(1, { timings });
       acceptAll(a, 'control');
@@ -36,7 +36,7 @@ describe('DialScheduler', () => {
     },
   );
 
-  test('cancels the backoff only once per peer incarnation', async () => {
+  test('is cancelled only once per restart of the peer', async () => {
     const a = await world.node(1, { timings });
     acceptAll(a, 'control');
     let refusals = 0;

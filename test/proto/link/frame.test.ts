@@ -128,7 +128,7 @@ describe('FrameDecoder', () => {
     ['payload-too-large', [2, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 1]],
     ['payload-too-large', [2, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff]],
     ['payload-not-allowed', [3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]],
-  ])('reports %s from the fixed prefix alone', (error, head) => {
+  ])('reports %s from the frame prefix, before the rest of the frame arrives', (error, head) => {
     const { frames, decoder } = collector();
     expect(decoder.push(Buffer.from(head))).toBe(error);
     expect(frames).toEqual([]);

@@ -10,8 +10,8 @@ const hello: Hello = {
   streamCreditBytes: 12_345,
 };
 
-describe('readHello', () => {
-  test('round-trips encodeHello', () => {
+describe('decoding the inter-node handshake message', () => {
+  test('returns the fields that were encoded', () => {
     const bytes = encodeHello(hello);
     expect(readHello(bytes)).toEqual({ kind: 'hello', hello, used: bytes.length });
   });

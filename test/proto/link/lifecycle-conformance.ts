@@ -10,7 +10,7 @@ export function describeLifecycle(
   name: string,
   create: () => LinkWorld | Promise<LinkWorld>,
 ): void {
-  describe(`peer link lifecycle over ${name}`, () => {
+  describe(`inter-node link lifecycle over ${name}`, () => {
     let world: LinkWorld;
     beforeEach(async () => {
       world = await create();
@@ -35,7 +35,7 @@ export function describeLifecycle(
       expect(reasons).toEqual(['refused', 'refused', 'refused', 'refused', 'refused']);
     });
 
-    test('falls back to the configured address, where a refused connection counts as unreachable', async () => {
+    test('reports a peer as unreachable when its configured fallback address refuses the connection', async () => {
       const b = await world.node(2);
       const accepted = acceptAll(b, 'raft');
       const a = await world.node(1, { configuredPeers: [b.address] });
@@ -55,7 +55,7 @@ export function describeLifecycle(
       expect(reasons).toEqual(['refused', 'closed', 'unreachable', 'refused']);
     });
 
-    test('rejects a stream kind without an acceptor and keeps the link', async () => {
+    test('rejects a stream type that has no handler without closing the connection', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
       const [refused, fine] = [recorder(), recorder()];
@@ -99,7 +99,7 @@ export function describeLifecycle(
       },
     );
 
-    test('allows only control streams from a node without a cluster', async () => {
+    test('allows only control streams from a node that has not joined a cluster', async () => {
       const a = await world.node(1, { identity: { clusterId: noCluster } });
       const b = await world.node(2);
       const control = acceptAll(b, 'control');
@@ -112,7 +112,7 @@ export function describeLifecycle(
       expect(replication).toEqual([]);
     });
 
-    test('closes the links of a closed endpoint on both sides and refuses new connections', async () => {
+    test('disconnects all peers and refuses new ones after a node closes its endpoint', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'raft');
       const downs: string[] = [];

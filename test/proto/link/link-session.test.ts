@@ -10,8 +10,8 @@ afterEach(async () => {
   await world.close();
 });
 
-describe('LinkSession shutdown', () => {
-  test('leaves no timer when the endpoint closes during a loopback dial', async () => {
+describe('closing an inter-node connection', () => {
+  test('leaves no timer when a node shuts down while connecting to itself', async () => {
     const a = await world.node(1);
     const seen = recorder();
     a.endpoint.open(a.address, 'control', seen);
@@ -25,7 +25,7 @@ describe('LinkSession shutdown', () => {
     ['the goodbye is delivered', 'silent'],
     ['hangUpMs expires', 'closed'],
     ['the endpoint is closed', 'closed'],
-  ])('keeps the connection of a timed-out link open until %s', async (ending, reason) => {
+  ])('keeps the socket open after a timeout until %s', async (ending, reason) => {
     const a = await world.node(1, { timings: { hangUpMs: 10_000 } });
     const b = await world.node(2, { timings: { silentMs: 60_000 } });
     const accepted = acceptAll(b, 'control');
@@ -43,7 +43,7 @@ describe('LinkSession shutdown', () => {
     expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], [reason]]);
   });
 
-  test('sends a goodbye after a handshake timeout, since the peer may consider the link up', async () => {
+  test('notifies the peer after a handshake timeout, since the peer may consider itself connected', async () => {
     const a = await world.node(1, { timings: { hangUpMs: 10_000 } });
     const b = await world.node(2);
     const downs: string[] = [];

@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 afterEach(() => world.close());
 
-describe('peer link streams under backpressure', () => {
+describe('inter-node link streams under backpressure', () => {
   test('sends the open frame first for a stream opened from onDrain', async () => {
     const [a, b] = [await world.node(1), await world.node(2)];
     acceptAll(b, 'replication');
@@ -75,7 +75,7 @@ describe('peer link streams under backpressure', () => {
     expect(piecesBefore).toBeLessThanOrEqual(5);
   });
 
-  test('delivers nothing after a frame that close() dropped for lack of credit', async () => {
+  test('delivers no later frames once close() has dropped a frame blocked by flow control', async () => {
     const [a, b] = [await world.node(1), await world.node(2)];
     const accepted = acceptAll(b, 'metadata', { consume: false });
     const stream = a.endpoint.open(b.address, 'metadata', recorder());

@@ -18,7 +18,7 @@ import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 
 const text = (value: string) => ({ header: Buffer.from(value) });
 
-describe('LinkRequests', () => {
+describe('inter-node RPC', () => {
   let world: MemoryWorld;
   const callbacks: LinkRequests[] = [];
   beforeEach(() => {
@@ -73,7 +73,7 @@ describe('LinkRequests', () => {
     expect(reply.payload.toString()).toBe('abab');
   });
 
-  test('lets the accepting side make calls', async () => {
+  test('lets the node that accepted the connection send requests too', async () => {
     const requests = await connect({}, { calls: new Map([[1, async () => text('called back')]]) });
     requests.notify(1, text('x'));
     await world.until(() => callbacks.length === 1);
@@ -82,7 +82,7 @@ describe('LinkRequests', () => {
     expect((await world.time.complete(call, 1_000)).header.toString()).toBe('called back');
   });
 
-  test('propagates the code, message, facts and outcome of a handler error', async () => {
+  test('passes a handler error to the caller with all its fields', async () => {
     const requests = await connect({
       calls: new Map([
         [
@@ -130,7 +130,7 @@ describe('LinkRequests', () => {
     expect(await failure(response)).toMatchObject({ ...expected, outcome: 'maybe-written' });
   });
 
-  test('preserves the code of an error with oversized facts', async () => {
+  test('preserves the code of an error whose details are too large to send', async () => {
     const facts = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
     const reject = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
     const requests = await connect({ calls: new Map([[1, reject]]) });
@@ -199,7 +199,7 @@ describe('LinkRequests', () => {
     ]);
   });
 
-  test('delivers notices and calls in order', async () => {
+  test('delivers one-way messages and requests in the order they were sent', async () => {
     const seen: string[] = [];
     const note = (header: Buffer): void => {
       seen.push(header.toString());
@@ -299,7 +299,7 @@ describe('LinkRequests', () => {
         5_000,
       );
 
-    test('rejects payloads while out of credit and accepts them again after a response', async () => {
+    test('rejects payloads while the flow-control window is exhausted, until a response arrives', async () => {
       const { open, releases } = await slowPeer();
       const requests = open();
       const bulk = { header, payload: [header] };

@@ -7,7 +7,7 @@ import { acceptAll, type LinkWorld, recorder } from './link-world.ts';
 const MiB = 1024 * 1024;
 
 export function describeStreams(name: string, create: () => LinkWorld | Promise<LinkWorld>): void {
-  describe(`peer link streams over ${name}`, () => {
+  describe(`inter-node link streams over ${name}`, () => {
     let world: LinkWorld;
     beforeEach(async () => {
       world = await create();
@@ -144,7 +144,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       await world.until(() => accepted[0]?.seen.frames.length === sent + 4 && seen.drains === 1);
     });
 
-    test('counts data sent before onOpen against the credit', async () => {
+    test('counts data sent before onOpen against the flow-control window', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'replication', { consume: false });
       const first = recorder();
@@ -162,7 +162,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(seen.closed).toEqual([]);
     });
 
-    test('does not let a stream without credit block another stream', async () => {
+    test('does not let a stream stalled by flow control block another stream', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const stuck = acceptAll(b, 'replication', { consume: false });
       const accepted = acceptAll(b, 'raft');

@@ -6,7 +6,7 @@ function change(n: number, size = 100) {
   return { revision: revision(n), bytes: new Uint8Array(size) };
 }
 
-describe('ChangeHistory', () => {
+describe('metadata change history', () => {
   it('returns the changes after any retained revision, in order', () => {
     const history = new ChangeHistory(revision(10));
     for (const n of [11, 13, 14]) history.add(change(n));

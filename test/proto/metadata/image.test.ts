@@ -4,7 +4,7 @@ import { normalizeTopicName } from '../../../proto/metadata/topic-name.ts';
 import { limits } from '../../../proto/model/limits.ts';
 
 describe('topic lookup by name', () => {
-  it('skips the lookup for a name longer than the limit (F32)', () => {
+  it('skips the lookup for a name longer than the limit', () => {
     let lookups = 0;
     const image = {
       ...emptyImage,

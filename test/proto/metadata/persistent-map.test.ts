@@ -45,7 +45,7 @@ function build(steps: readonly Step[], name: (key: number) => string | number) {
 const names = [(n: number) => n, (n: number) => `topic-${n}`, (n: number) => `${n % 7}`];
 
 describe('PersistentMap', () => {
-  it('matches a Map and never changes a version whose owner is retired', () => {
+  it('behaves like a Map without modifying earlier snapshots', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), fc.constantFrom(...names), (steps, name) => {
         for (const [map, model] of build(steps, name)) {

@@ -7,7 +7,7 @@ function image(at: number): MetadataImage {
   return { ...emptyImage, revision: revision(at) };
 }
 
-describe('RecentImages', () => {
+describe('cache of recent metadata images', () => {
   it('finds an image only by its exact revision', () => {
     const recent = new RecentImages();
     const images = [3, 4, 9].map(image);

@@ -47,7 +47,7 @@ describe('metadata replay', () => {
     });
   });
 
-  it('skips a whole change with an invalid record and reports that record', () => {
+  it('skips a whole batch of metadata records if one of them is invalid', () => {
     const at = revision(three.revision + 1);
     const { image, rejected } = replay(three, at, [registered(4), changed({ isr: nodes(1, 9) })]);
     expect(rejected).toMatchObject({ index: 1, kind: 'partitionChanged', isUnreadable: false });
@@ -158,7 +158,7 @@ describe('metadata replay', () => {
     expect([kept, kept?.buffer.byteLength]).toEqual([answer, 2]);
   });
 
-  it('rejects a repeated request ID and evicts the oldest IDs at the limit', () => {
+  it('rejects a repeated request ID until it is evicted from the deduplication window', () => {
     const done = (n: number) =>
       record('requestDone', {
         requestId: `r${n}`,

@@ -43,7 +43,7 @@ describe('topic settings', () => {
     if (error !== undefined) expect(formatSettingError(error)).toContain(accepted);
   });
 
-  it('adapt min ISR and semi-sync replicas to the replica count', () => {
+  it('cap min.insync.replicas and semi.sync.replicas according to the replica count', () => {
     expect([1, 2, 3, 5].map((n) => effectiveMinIsr(defaults, n))).toEqual([1, 2, 2, 2]);
     expect([1, 2, 3, 4, 5].map((n) => effectiveSemiSyncReplicas(defaults, n))).toEqual([
       1, 2, 2, 3, 3,

@@ -30,7 +30,7 @@ describe('batch header', () => {
     });
   });
 
-  it('can be stamped in place without invalidating the checksum', () => {
+  it('keeps a valid checksum when the leader assigns the base offset and leader epoch', () => {
     const stamped = Buffer.concat([Buffer.alloc(5), batch]);
     stampBatch(stamped, 5, { baseOffset: offset(2 ** 40), leaderEpoch: leaderEpoch(9) });
     const header = readBatchHeader(stamped, 5);
@@ -87,14 +87,14 @@ describe('nextBatch', () => {
     expect(nextBatch(both, both.length)).toEqual({ kind: 'end' });
   });
 
-  it('reports a torn batch wherever the bytes end early', () => {
+  it('reports an incomplete batch wherever the input is truncated', () => {
     for (let end = batch.length + 1; end < both.length; end++) {
       expect(nextBatch(both.subarray(0, end), batch.length).kind).toBe('torn');
       expect(nextBatch(both, batch.length, end).kind).toBe('torn');
     }
   });
 
-  it('reports a changed byte as damage, not as a torn batch', () => {
+  it('reports a changed byte as corruption, not as an incomplete batch', () => {
     for (const at of [layout.magic, layout.crc, layout.attributes, batch.length - 1]) {
       const damaged = Buffer.from(both);
       damaged.writeUInt8((damaged.readUInt8(at) + 1) & 0xff, at);
@@ -102,7 +102,7 @@ describe('nextBatch', () => {
     }
   });
 
-  it('reports an impossible length as damage', () => {
+  it('reports an impossible batch length as corruption', () => {
     for (const length of [0, 48, -1, 2 ** 31 - 1]) {
       const damaged = Buffer.from(both);
       damaged.writeInt32BE(length, layout.batchLength);

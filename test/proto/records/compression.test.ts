@@ -100,7 +100,7 @@ describe.each(names)('%s codec', (name) => {
 });
 
 describe('compression', () => {
-  it('allows one full batch, then limits the ratio, then the absolute size', () => {
+  it('limits the decompressed size by ratio, between one full batch and an absolute maximum', () => {
     expect(decompressionLimit(1)).toBe(limits.maxBatchBytes);
     expect(decompressionLimit(20_000)).toBe(20_000 * limits.maxDecompressionRatio);
     expect(decompressionLimit(MiB)).toBe(limits.maxDecompressedBytes);
@@ -130,7 +130,7 @@ describe('compression', () => {
     expect(read).toMatchObject([{ value: Buffer.concat([inner, Buffer.alloc(2000)]) }]);
   });
 
-  it('always has none and gzip loaded', () => {
+  it('supports the none and gzip codecs without loading a package', () => {
     expect(isCompressionLoaded(0)).toBe(true);
     expect(isCompressionLoaded(1)).toBe(true);
   });
@@ -143,7 +143,7 @@ describe('lz4 frames', () => {
     expect(decompress(3, frame)).toMatchObject({ code: 'CORRUPT_BATCH' });
   });
 
-  it('are measured exactly when small blocks declare a large block size', () => {
+  it('report their actual decompressed size when small blocks declare a large block size', () => {
     // Twenty one-byte blocks with a 4 MiB block size: the upper bound is 80 MiB.
     const header = Buffer.from('04224d186070', 'hex');
     const blocks = Buffer.concat(

@@ -39,7 +39,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       expect(response.length).toBe(0);
     });
 
-    it('propagate an error with its code, message, facts and outcome', async () => {
+    it('pass a server error to the client with all its fields', async () => {
       fixture = createFixture();
       fixture.server.unary(echo, async () => {
         throw new HighwaterError('NOT_LEADER', 'ask 3', {
@@ -57,7 +57,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       });
     });
 
-    it('propagate a long error message whose limit falls inside a character', async () => {
+    it('propagate a long error message that is truncated in the middle of a character', async () => {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => {
         throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${request.toString()}`);
@@ -415,7 +415,7 @@ function describeStreams(name: string, createFixture: () => RpcFixture): void {
       await fixture.settled(client.until(() => client.drainCount === 1));
     });
 
-    it('report the half-close to a paused server once, after the held message', async () => {
+    it('report a client half-close to a paused server only after the buffered message', async () => {
       const { client, stream, probe, server } = await openChat((fixture = createFixture()));
       const ends: string[][] = [];
       const onEnd = (): void => {

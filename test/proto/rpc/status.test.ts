@@ -7,7 +7,7 @@ import { errorToStatus, statusToError } from '../../../proto/rpc/status.ts';
 const codes = Object.keys(errorTable) as ErrorCode[];
 
 describe('gRPC status conversion', () => {
-  it('round-trips the code, message, facts and outcome of any error', () => {
+  it('round-trips all fields of any error', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...codes),
@@ -34,7 +34,7 @@ describe('gRPC status conversion', () => {
     );
   });
 
-  it('maps a status without details by its code and by whether the request was sent', () => {
+  it('derives the error from the status code and whether the request was sent if details are missing', () => {
     const cases: [number, ErrorCode][] = [
       [1, 'CANCELLED'],
       [2, 'INTERNAL'],
@@ -56,7 +56,7 @@ describe('gRPC status conversion', () => {
     [8, 'OVERLOADED', 'not-written'],
     [3, 'INVALID_REQUEST', 'maybe-written'],
   ])(
-    'keeps the name, facts and outcome of an unknown error code with status %i',
+    'preserves the fields of an error with an unknown code and status %i',
     (code, known, outcome) => {
       const metadata = new Map(Object.entries({ quota: '7', outcome }));
       const details = encodeErrorDetails(code, 'm', {

@@ -35,7 +35,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(calls).toEqual(['kept']);
   });
 
-  test('runs soon callbacks after the current tick and its microtasks', async () => {
+  test('runs callbacks passed to soon() after the current tick and its microtasks', async () => {
     const { clock, until } = make();
     const order: string[] = [];
     clock.after(0, () => {
@@ -49,7 +49,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(order).toEqual(['tick', 'promise', 'soon']);
   });
 
-  test('runs soon callbacks in scheduling order', async () => {
+  test('runs callbacks passed to soon() in scheduling order', async () => {
     const { clock, until } = make();
     const order: number[] = [];
     for (const index of [0, 1, 2, 3]) clock.soon(() => order.push(index));
@@ -57,7 +57,7 @@ export function clockConformance(make: () => ClockUnderTest): void {
     expect(order).toEqual([0, 1, 2, 3]);
   });
 
-  test('has a monotonic now() and a plausible integer wall()', async () => {
+  test('provides a monotonic time and a plausible integer wall-clock time', async () => {
     const { clock, until } = make();
     const seen: number[] = [clock.now()];
     for (const ms of [1, 2, 3]) clock.after(ms, () => seen.push(clock.now()));

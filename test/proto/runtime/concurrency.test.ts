@@ -35,7 +35,7 @@ describe('Semaphore', () => {
 });
 
 describe('FairQueue', () => {
-  it('drains a key over several ticks while another key is stalled', async () => {
+  it('keeps serving the callers of one key while another key is stalled', async () => {
     const work = new SlowWork();
     const context = () => ({ ...work.clock, signal: new AbortController().signal });
     const queue = new FairQueue<string>();
@@ -48,7 +48,7 @@ describe('FairQueue', () => {
     expect(work.maxPerTick).toBeLessThanOrEqual(4);
   });
 
-  it('removes cancelled callers from a stalled queue without losing a slot', async () => {
+  it('removes cancelled callers from a stalled queue without reducing its concurrency', async () => {
     const { clock } = new SlowWork();
     const queue = new FairQueue<string>();
     const { stalled, wait } = stall();

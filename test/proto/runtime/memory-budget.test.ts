@@ -13,7 +13,7 @@ describe('MemoryBudget', () => {
     expect([call.used, call.connectionUsed, budget.used, budget.isFull]).toEqual([2, 4, 9, false]);
   });
 
-  it('releases a closed account, forgets its connection and ignores late changes', () => {
+  it('ignores memory usage that is reported after a call has closed', () => {
     const budget = new MemoryBudget();
     const call = budget.open('a');
     call.charge(3);
@@ -33,7 +33,7 @@ describe('MemoryBudget', () => {
     expect(lookups).toBe(1);
   });
 
-  it('evicts the newest calls of the largest connection until usage fits', () => {
+  it('evicts the newest calls of the connection using the most memory until usage is within the limit', () => {
     const evicted: string[] = [];
     const budget = new MemoryBudget(10, () => {});
     for (const name of ['first', 'second', 'third'])

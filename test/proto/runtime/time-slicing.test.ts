@@ -3,7 +3,7 @@ import { batchPerTick, inSlices, TimeSlice } from '../../../proto/runtime/time-s
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
 describe('TimeSlice', () => {
-  it('is exhausted by its item or byte limit until it is reset', () => {
+  it('expires at its item or byte limit and stays expired until reset', () => {
     const slice = new TimeSlice(new VirtualTime().clock, { maxItems: 2, maxBytes: 100 });
     slice.spend(1, 40);
     expect([slice.isExhausted, slice.remainingItems, slice.remainingBytes]).toEqual([false, 1, 60]);
@@ -15,7 +15,7 @@ describe('TimeSlice', () => {
     expect(slice.isExhausted).toBe(true);
   });
 
-  it('is exhausted by its time limit until it yields', async () => {
+  it('expires at its time limit and stays expired until it yields to the event loop', async () => {
     const time = new VirtualTime();
     const slice = new TimeSlice(time.clock, { maxMs: 5 });
     await time.advance(5);

@@ -8,7 +8,7 @@ function createBucket(tokensPerSecond: number) {
 }
 
 describe('TokenBucket', () => {
-  it('delays take until the tokens are repaid', async () => {
+  it('delays take() until the bucket has refilled', async () => {
     const { time, bucket } = createBucket(1_000);
     await time.complete(bucket.take(500), 1_000);
     expect(time.now()).toBe(500);

@@ -8,7 +8,7 @@ function nodeAt(now: number, deadlineMs: number): Mutable<WaitingNode> {
   return { id: 1, state: 'up', now, replicas: [{ topicId: 't', partition: 0, state: { role } }] };
 }
 
-describe('BoundsChecker', () => {
+describe('simulation check for overdue or unbounded work', () => {
   it('fails when an acknowledgement is pending long after its deadline', () => {
     const node = nodeAt(0, 500);
     const bounds = new BoundsChecker({ pendingCount: 10 }, [node]);
@@ -38,7 +38,7 @@ describe('BoundsChecker', () => {
     expect(() => bounds.checkNow()).toThrow('after its deadline 500');
   });
 
-  it('fails at the next periodic check when too many events are scheduled', () => {
+  it('fails when too many simulation events are scheduled', () => {
     const bounds = new BoundsChecker({ pendingCount: 60_000 }, []);
     expect(() => {
       for (let event = 0; event < 1_024; event++) bounds.check();

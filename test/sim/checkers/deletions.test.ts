@@ -5,7 +5,7 @@ import { LogDeletionChecker, type WatchedDisk } from './deletions.ts';
 
 const folder = `/data/logs/${theTopic}-0`;
 
-describe('LogDeletionChecker', () => {
+describe('simulation check for unjustified log deletion', () => {
   let disk: WatchedDisk & { revision: number };
   let checker: LogDeletionChecker;
   /** The revision that unassigned the replica from node 1. */
@@ -37,7 +37,7 @@ describe('LogDeletionChecker', () => {
     operate('remove', folder);
   });
 
-  it('ignores an unassignment that predates the log', () => {
+  it('does not accept a replica removal from before the log was created as justification', () => {
     unassignedAt = 6;
     operate('remove', folder);
     disk.revision = 8;
@@ -45,7 +45,7 @@ describe('LogDeletionChecker', () => {
     expect(() => operate('remove', folder)).toThrow('without a committed metadata record');
   });
 
-  it('keeps the creation revision when a process without metadata recreates the folder', () => {
+  it('still protects a log whose directory was recreated by a broker without metadata', () => {
     unassignedAt = 4;
     disk.revision = 0;
     operate('make-directory', folder);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { GroupProgressChecker } from './group-progress.ts';
 
-it('reports a record delivered before its predecessor was processed', () => {
+it('the consumer group checker reports a record delivered before its predecessor was processed', () => {
   const progress = new GroupProgressChecker('g');
   expect(progress.delivered('a', 't/0', 0)).toBeUndefined();
   expect(progress.delivered('b', 't/0', 0)).toBeUndefined();
@@ -9,7 +9,7 @@ it('reports a record delivered before its predecessor was processed', () => {
   expect(progress.handled('t/0')).toBe(1);
 });
 
-it('reports a member that starts below the committed offset', () => {
+it('the consumer group checker reports a member that starts below the committed offset', () => {
   const progress = new GroupProgressChecker('g');
   for (const at of [0, 1, 2]) progress.delivered('a', 't/0', at);
   progress.committed('t/0', 2);
@@ -19,7 +19,7 @@ it('reports a member that starts below the committed offset', () => {
   expect(progress.delivered('c', 't/0', 2)).toBeUndefined();
 });
 
-it('fails when the coordinator has lost an acknowledged offset commit', () => {
+it('the consumer group checker fails when the coordinator loses an acknowledged offset commit', () => {
   const progress = new GroupProgressChecker('g');
   progress.committed('t/0', 2);
   expect(() => progress.checkFinalOffset('t/0', 2)).not.toThrow();

@@ -18,7 +18,7 @@ function acknowledged(isDegraded = false): ProduceResult {
   return { kind: 'acknowledged', receipt };
 }
 
-describe('LeaseChecker', () => {
+describe('simulation check of leader leases', () => {
   let world: World;
   let nowMs: number;
   let results: ProduceResult[];

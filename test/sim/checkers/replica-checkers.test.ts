@@ -70,7 +70,7 @@ const fullIsr = {
   roundPurpose: 'unspecified' as const,
 };
 
-describe('MaximalIsrChecker', () => {
+describe('simulation check that leaders wait for the whole ISR', () => {
   it('passes when the leader waits for the whole committed ISR', () => {
     const checker = new MaximalIsrChecker(() => ({ ...fullIsr, isr: nodes(1, 2) }));
     expect(() => checker.changed(change(seen(1, { role: leading() })))).not.toThrow();
@@ -93,7 +93,7 @@ describe('MaximalIsrChecker', () => {
   });
 });
 
-describe('CandidateChecker', () => {
+describe('simulation check that electable replicas have all committed records', () => {
   const candidates = (stored: number, isRegistered: boolean): CandidateChecker =>
     new CandidateChecker(() => ({ ...fullIsr, isr: nodes(1), elr: nodes(2) }), {
       latest: (_, node) => seen(node, { end: node === 2 ? stored : 9 }),
@@ -199,7 +199,7 @@ describe('invariant checks on a newly elected leader', () => {
   });
 });
 
-describe('LossTracker', () => {
+describe('simulation check for data loss', () => {
   /**
    * Becomes leader of `epoch` holding only records of epoch 1. The election of epoch 2 was unclean.
    */
@@ -227,7 +227,7 @@ describe('LossTracker', () => {
     notify(becomeLeader(3, end, logStart));
   };
 
-  it('excuses records lost in an unclean election, but none acknowledged afterwards', () => {
+  it('tolerates records lost in an unclean election, but none acknowledged afterwards', () => {
     expect(thenLeads(6, 0)).not.toThrow();
     expect(thenLeads(5, 0)).toThrow('leader-has-acknowledged');
     expect(thenLeads(6, 6)).toThrow('acknowledged-not-deleted');
@@ -264,7 +264,7 @@ describe('WatermarkChecker', () => {
     expect(() => checker.changed(rises)).toThrow('node 3 stored 5');
   });
 
-  it('allows counting a deleted log only while the leader is unaware of the reassignment', () => {
+  it('lets a removed replica count towards the high watermark only until the leader learns of the removal', () => {
     const role = leading();
     const rise = (wasMoved: boolean, hadStored: number) => () => {
       const recreated = seen(3, { end: 0 });

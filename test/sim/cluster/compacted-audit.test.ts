@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Ledger, type SendOutcome, type SentRecord } from './clients/ledger.ts';
 import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 
-describe('auditCompacted', () => {
+describe('audit of a compacted log', () => {
   let ledger: Ledger;
 
   const sent = (number: number, key: string, outcome: SendOutcome = 'in-flight'): SentRecord => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { shrink } from './shrink.ts';
 
-it('shrink keeps only the faults and components needed to reproduce a failure', async () => {
+it('minimizing a failed simulation keeps only the faults and components needed to reproduce it', async () => {
   const needed = [3, 17];
   const smaller = await shrink(20, ({ faults, leftOut }) => {
     const happens = (fault: number): boolean => faults?.includes(fault) ?? true;
@@ -12,6 +12,6 @@ it('shrink keeps only the faults and components needed to reproduce a failure', 
   expect(smaller.leftOut).not.toContain('operator');
 });
 
-it('shrink removes all faults when the failure needs none', async () => {
+it('minimizing a failed simulation removes all faults when the failure needs none', async () => {
   expect((await shrink(20, () => Promise.resolve(true))).faults).toEqual([]);
 });

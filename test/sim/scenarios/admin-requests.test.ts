@@ -200,7 +200,7 @@ describe('many concurrent readers of the event journal', () => {
   });
 });
 
-describe('an invalid request whose error message would exceed a link frame', () => {
+describe('an invalid request whose error message exceeds the inter-node message size limit', () => {
   it('is rejected without disrupting the controller', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const { time } = world;

@@ -9,7 +9,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('blocked elections and reassignments', () => {
+describe('CLI and admin calls when an election or reassignment is blocked', () => {
   /** A controller, and brokers 2 to 4 with a partition that has a record. */
   async function clusterWith(replicas: readonly number[]) {
     const { world, cluster } = createCluster(['controller', 'broker', 'broker', 'broker']);
@@ -47,7 +47,7 @@ describe('blocked elections and reassignments', () => {
     expect(oneResponded.err).toContain('node 2 has not responded');
   });
 
-  it('elect explains what an offline partition waits for, and --unclean prints the new leader', async () => {
+  it('cluster elect explains why a partition stays offline until --unclean is used', async () => {
     const { time, cluster, runCli } = await clusterWith([2, 3]);
     for (const id of [3, 2]) {
       cluster.node(id)?.kill();
@@ -133,7 +133,7 @@ describe('blocked elections and reassignments', () => {
     await from([2, 3]);
   });
 
-  it('drain fails when the only in-sync follower is being removed', async () => {
+  it('cluster drain fails when the only in-sync follower is being removed', async () => {
     const { time, cluster, admin, run, runCli } = await clusterWith([2, 3, 4]);
     cluster.node(3)?.kill();
     await time.advance(1_500);
@@ -143,7 +143,7 @@ describe('blocked elections and reassignments', () => {
     expect(code).toBe(1);
   });
 
-  it('remove and spread fail with the reason when the target disk is full', async () => {
+  it('cluster remove and cluster spread report that the target disk is full', async () => {
     const { time, cluster, runCli } = await clusterWith([2, 3]);
     const { disk } = cluster.node(4) ?? {};
     if (disk === undefined) throw new Error('expected a fourth node');
@@ -160,7 +160,7 @@ describe('blocked elections and reassignments', () => {
     expect(cluster.partitions()[0]?.state.replicas).toEqual([2, 4]);
   });
 
-  it('spread starts no more reassignments to a disk known to be full', async () => {
+  it('cluster spread starts no more reassignments to a disk known to be full', async () => {
     const { cluster, admin, run, runCli } = await clusterWith([2, 3]);
     const assignment = Array.from({ length: 5 }, () => [2, 3]);
     await run(admin.createTopic({ name: 'u', assignment }));
@@ -174,7 +174,7 @@ describe('blocked elections and reassignments', () => {
     expect(await run(admin.reassignments())).toHaveLength(2);
   });
 
-  it('remove fails with the reason when only a drained node could lead', async () => {
+  it('cluster remove fails with the reason when only a drained broker could lead', async () => {
     const { admin, run, runCli } = await clusterWith([2]);
     await run(admin.drain(3));
     await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
@@ -203,7 +203,7 @@ describe('blocked elections and reassignments', () => {
     expect(partitions[0]?.waitingFor).toBe('a reassignment: broker 3 (drained) to lead');
   });
 
-  it('remove fails with the reason when a partition is offline although all nodes run', async () => {
+  it('cluster remove fails with the reason when a partition is offline although all nodes are up', async () => {
     const { time, cluster, runCli } = await clusterWith([2]);
     cluster.node(2)?.kill();
     cluster.node(2)?.loseDisk();
@@ -214,7 +214,7 @@ describe('blocked elections and reassignments', () => {
     expect(code).toBe(1);
   });
 
-  it('spread lists the offline partitions that prevent balance', async () => {
+  it('cluster spread lists the offline partitions that prevent balancing', async () => {
     const { time, cluster, admin, run, runCli } = await clusterWith([2]);
     await run(admin.createTopic({ name: 'u', assignment: Array.from({ length: 11 }, () => [2]) }));
     await time.advance(1_000);
@@ -244,7 +244,7 @@ describe('blocked elections and reassignments', () => {
     expect(lags.map(({ nodeId: node, ms }) => [node, Math.round(ms / 1_000)])).toEqual([[3, 5]]);
   });
 
-  it('remove reports once that the new replica cannot reach the leader, and keeps waiting', async () => {
+  it('cluster remove warns once while waiting for a new replica that cannot reach the leader', async () => {
     const { time, cluster, runCli } = await clusterWith([2, 3]);
     const { network } = cluster.world;
     network.cutBoth(nodeId(2), nodeId(4));
@@ -307,7 +307,7 @@ describe('commands that race with another operator', () => {
     expect(code).not.toBe(0);
   });
 
-  it('spread replans when a reassignment it relied on is cancelled', async () => {
+  it('cluster spread makes a new plan when a reassignment it relied on is cancelled', async () => {
     const { time, client, run, runCli, delay, states } = await withTopic([[2], [2], [3]]);
     await run(client.producer().send({ ...first, value: 'v' }));
     delay(2, 4, 700);
@@ -324,7 +324,7 @@ describe('commands that race with another operator', () => {
     expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
   });
 
-  it('remove fails when the removal becomes a drain between two polls', async () => {
+  it('cluster remove fails when another operator changes the removal to a drain', async () => {
     const { time, client, runCli, delay } = await withTopic(
       Array.from({ length: 12 }, () => [2, 3]),
     );
@@ -338,7 +338,7 @@ describe('commands that race with another operator', () => {
     expect(code).toBe(1);
   });
 
-  it('spread reassigns partitions that are electing a leader', async () => {
+  it('cluster spread reassigns partitions that are electing a leader', async () => {
     const { time, client, runCli, delay, states } = await withTopic([
       [2, 3],
       [2, 3],

@@ -71,7 +71,7 @@ describe('cluster elect --leaderless', () => {
     expect({ code, leaders: leaders() }).toEqual({ code: 1, leaders: [none, none, none, none] });
   });
 
-  it('elects only the partitions of the lost node, and loses nothing of the node that returns', async () => {
+  it('forces elections only for the partitions of the lost broker, not those of a broker that returns', async () => {
     const { time, node, client, run, runCli, leaders } = await twoNodesDown();
     expect(await runCli('b --unclean --without 2')).toMatchObject({ code: 0, err: '' });
     expect(leaders()).toEqual([none, none, none, 4]);
@@ -92,7 +92,7 @@ describe('cluster elect --leaderless', () => {
     expect(await run(sent)).toMatchObject({ offset: 2n });
   });
 
-  it('elects no other replica when the best candidate dies after reporting', async () => {
+  it('elects no other replica when the best candidate dies after reporting its log end offset', async () => {
     const { time, cluster, client, run, runCli } = await threeBrokers();
     const config = { 'min.insync.replicas': '1' };
     await run(client.admin.createTopic({ name: 'a', config, assignment: [[2, 3, 4]] }));
@@ -202,7 +202,7 @@ describe('an election blocked by an unresponsive replica on a live broker', () =
     expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
   });
 
-  it('suggests a command for that partition that does not exclude stopped nodes', async () => {
+  it('makes the CLI suggest a command that excludes only that broker, not stopped ones', async () => {
     const { state, elect } = await withSilentSuccessor();
     const rejected = await elect('t/0 --unclean --leader 4');
     expect(rejected.code).toBe(1);

@@ -89,8 +89,8 @@ describe('a member that half-closes its stream right after leaving', () => {
   });
 });
 
-describe('a group reset to an offset without an epoch', () => {
-  it('can be fetched from the position that FetchOffsets returns', async () => {
+describe('a group offset that was reset without a leader epoch', () => {
+  it('is returned by FetchOffsets as a valid fetch position', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
     await run(client.admin.createTopic({ name: 't', partitions: 1 }));

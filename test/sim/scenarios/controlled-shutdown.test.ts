@@ -148,7 +148,7 @@ describe('a leader shutdown whose election outlasts a heartbeat', () => {
   }
 
   it.each([200, 700])(
-    'keeps acknowledged writes when the successor reports %i ms after a lagging replica',
+    'keeps acknowledged writes when the intended leader responds %i ms after a lagging replica',
     async (lateMs) => {
       const { run, send, delay, stop } = await withTopic();
       await send('leader');
@@ -160,7 +160,7 @@ describe('a leader shutdown whose election outlasts a heartbeat', () => {
     },
   );
 
-  it('completes an election that needs a report from every replica', async () => {
+  it('completes an election that needs the log end offset of every replica', async () => {
     const { time, run, send, delay, stop, leader } = await withTopic({ 'semi.sync.replicas': 1 });
     await send('semi-sync');
     delay(1, 3, 200);
@@ -215,7 +215,7 @@ describe('a leader shutdown whose election outlasts a heartbeat', () => {
 
 describe('controlled shutdown with drained followers', () => {
   it.each(['drain', 'remove'] as const)(
-    'keeps acks=leader writes when the only follower has intent "%s"',
+    'keeps acks=leader writes when the only follower is marked "%s"',
     async (intent) => {
       const roles = ['controller', 'broker', 'broker', 'broker'] as const;
       const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -239,7 +239,7 @@ describe('controlled shutdown with drained followers', () => {
   );
 
   it.each([[[4]], [[3, 4]]])(
-    'moves on from a slow successor before the shutdown times out (drained: %j)',
+    'picks another new leader before timing out if the first choice is slow (drained: %j)',
     async (drained) => {
       const roles = ['controller', 'broker', 'broker', 'broker'] as const;
       const { world, cluster, client } = await startCluster(roles, 2_000);

@@ -79,7 +79,7 @@ describe('a controller whose log was replaced by a snapshot', () => {
     };
   }
 
-  it('logs a full disk, keeps its log and takes a snapshot later', async () => {
+  it('keeps its log and retries later when the disk is too full for a snapshot', async () => {
     const { world, time, create, third } = await trimmedCluster();
     await time.advance(100);
     const saved = () => third.running?.controller?.quorum.state.snapshot?.index ?? 0;
@@ -95,7 +95,7 @@ describe('a controller whose log was replaced by a snapshot', () => {
     expect(saved()).toBeGreaterThan(before);
   });
 
-  it("logs once that the leader's snapshot does not fit, and installs it when it does", async () => {
+  it('installs the snapshot of the leader once its full disk has space again', async () => {
     const { world, time, create, third } = await trimmedCluster();
     await time.advance(100);
     third.kill();
@@ -354,7 +354,7 @@ describe('a controller with a corrupt quorum log', () => {
 });
 
 describe('a majority of voters returning with empty disks', () => {
-  it('leaves the survivor waiting to register, without reporting a version mismatch', async () => {
+  it('leaves the intact node waiting to register instead of reporting a version mismatch', async () => {
     const { world, cluster } = createCluster([
       'broker,controller',
       'broker,controller',

@@ -55,7 +55,7 @@ describe('a session timeout longer than the link idle timeout', () => {
     ['to', controller, broker],
     ['from', broker, controller],
   ])(
-    'fences a broker only after traffic %s it is cut for the whole session',
+    'fences a broker only after traffic %s it is blocked for the whole session timeout',
     async (_, from, to) => {
       const { world, cluster } = createCluster(['controller', 'broker'], {
         sessionMs: 10_000,
@@ -141,7 +141,7 @@ describe('a replaced leader that is unfenced before its metadata catches up', ()
   });
 });
 
-describe('fencing a running broker in several steps', () => {
+describe('fencing a running broker over several metadata commits', () => {
   /** Broker 2 is the only replica of more partitions than one step handles. */
   async function setUp() {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;

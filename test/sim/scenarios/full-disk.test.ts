@@ -35,13 +35,13 @@ describe('an in-sync broker with a full disk', () => {
     return { cluster, admin: client.admin, run, write, setFreeSpace, stateAfter };
   }
 
-  it('is passed over in a failover', async () => {
+  it('is not chosen as leader in a failover', async () => {
     const { cluster, stateAfter } = await withFull(3);
     cluster.node(2)?.kill();
     expect(await stateAfter(3_000)).toMatchObject({ leader: 4 });
   });
 
-  it('is passed over by a drain, so writes continue', async () => {
+  it('is not chosen as leader when the current leader is drained', async () => {
     const { admin, run, write, stateAfter } = await withFull(3);
     await run(admin.drain(2));
     expect(await stateAfter(1_000)).toMatchObject({ leader: 4 });
@@ -51,13 +51,16 @@ describe('an in-sync broker with a full disk', () => {
   it.each([
     ['adds a replica', [3, 4, 5]],
     ['adds none', [3, 4]],
-  ])('is passed over by a reassignment that removes the leader and %s', async (_, replicas) => {
-    const { admin, run, stateAfter } = await withFull(3);
-    await run(admin.reassign({ topic: 't', partition: 0 }, replicas));
-    expect(await stateAfter(2_000)).toMatchObject({ leader: 4, replicas });
-  });
+  ])(
+    'is not chosen as leader by a reassignment that removes the leader and %s',
+    async (_, replicas) => {
+      const { admin, run, stateAfter } = await withFull(3);
+      await run(admin.reassign({ topic: 't', partition: 0 }, replicas));
+      expect(await stateAfter(2_000)).toMatchObject({ leader: 4, replicas });
+    },
+  );
 
-  it('is passed over when a cancelled reassignment removes the new leader', async () => {
+  it('is not chosen as leader when a cancelled reassignment removes the new leader', async () => {
     const { admin, run, stateAfter } = await withFull(2, 6);
     const target = { topic: 't', partition: 0 };
     await run(admin.reassign(target, [5, 6, 4]));

@@ -188,7 +188,7 @@ describe('a deposed coordinator that only clients can reach', () => {
     expect((await run(next)).text()).toBe('v');
   });
 
-  it('rejects a group deletion as retriable despite remembering members', async () => {
+  it('rejects a group deletion with a retriable error instead of trusting its stale member list', async () => {
     const { cluster, run, deposed } = await withDeposed();
     const channel = cluster.clientRuntime('w').connector.connect(`host-${deposed}:9092`, 'control');
     const response = channel.unary(

@@ -45,7 +45,7 @@ describe('lag reporting on a slow disk', () => {
     expect(lags.at(-1)).toMatchObject({ lagBytes: undefined, lagMs: undefined });
   });
 
-  it('counts queueing time against the deadline, so a page of many groups arrives in time', async () => {
+  it('returns the lag of many groups within the deadline, including time spent queued', async () => {
     const { world, client, run, write } = await setUp();
     for (let more = 1; more < 30; more++)
       await run(client.groups.reset(`g${more}`, { topic: 't', to: 'earliest' }));
@@ -156,7 +156,7 @@ describe('a stale high watermark after a full outage', () => {
   });
 
   it.each([2, 3])(
-    'does not let a reader of node %i report that it has caught up',
+    'does not let a client fetching from node %i report that it has caught up',
     async (readFrom) => {
       const { world, client, run, startLast } = await restarted();
       const reader = client.reader({ topic: 't', readFrom, level: 'any' });

@@ -3,7 +3,7 @@ import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('a transfer in which a lagging replica reports first', () => {
+describe('a leadership transfer in which a lagging replica responds to the controller first', () => {
   const first = { topic: 't', partition: 0 };
 
   /** Broker 4 lacks the last record, and brokers 2 and 3 learn of elections `lateMs` late. */
@@ -50,7 +50,7 @@ describe('a transfer in which a lagging replica reports first', () => {
     expect(await sendAfterElection()).toBe(2n);
   });
 
-  it('loses no record when leader and successor both report after the successor timeout', async () => {
+  it('loses no record when both the old and the intended leader respond after the timeout', async () => {
     const { elect, untilElection, sendAfterElection } = await setUp(600);
     elect();
     await untilElection();
@@ -66,7 +66,7 @@ describe('a transfer in which a lagging replica reports first', () => {
   });
 });
 
-describe('a delayed ready report from a cancelled transfer', () => {
+describe('a delayed ready-to-transfer message from a cancelled leadership transfer', () => {
   it('does not complete a new transfer, so later acks=leader writes survive', async () => {
     const { world, cluster } = createCluster(['broker', 'broker', 'broker', 'controller'], {
       sessionMs: 10_000,
@@ -148,8 +148,8 @@ describe('preferred leader balance', () => {
   );
 });
 
-describe('a transfer over slow links under constant writes', () => {
-  it('elects the successor although the election starts over a second later', async () => {
+describe('a leadership transfer over a slow network under constant writes', () => {
+  it('elects the intended leader even if the election starts over a second late', async () => {
     const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
       sessionMs: 10_000,
       heartbeatMs: 1_000,

@@ -39,7 +39,7 @@ describe('node metrics', () => {
     expect(await metric(first, 'ready')).toBe(0);
   });
 
-  it('a voter counts as silent while down, and after returning with an empty disk', async () => {
+  it('a voter is reported as unresponsive while down and after returning with an empty disk', async () => {
     const both = 'broker,controller';
     const { world, cluster } = await startCluster([both, both, both], 8_000);
     const metric = createScraper(world);
@@ -144,7 +144,7 @@ describe('node metrics', () => {
     expect(await shrinks()).toEqual([1, 0]);
   });
 
-  it("a paused follower's byte lag equals the follower queue size", async () => {
+  it('the follower queue gauge equals the byte lag of a paused follower', async () => {
     const { time, leader, follower, send, metric } = await withTopic();
     const lag = (node: number) =>
       metric(leader, `follower_lag_bytes{topic="t",partition="0",follower="${node}"}`);
@@ -180,7 +180,7 @@ describe('node metrics', () => {
     expect(await metric(leader, 'produced_records_total')).toBe(before + 1);
   });
 
-  it('unflushed bytes are reported as the store queue', async () => {
+  it('the storage queue gauge reports the unflushed bytes', async () => {
     const { time, leader, send, metric } = await withTopic();
     leader.slowDown(200);
     const sending = send(5_000);

@@ -8,7 +8,7 @@ import { SimNode } from '../cluster/sim-node.ts';
 import { World } from '../world.ts';
 import { startCluster } from './setup.ts';
 
-describe('a broker that can dial its peers but cannot be dialled', () => {
+describe('a broker that can connect to its peers but cannot accept their connections', () => {
   const brokers = [2, 3, 4];
 
   /** Starts a controller and three brokers with one partition. Node settings stay mutable. */
@@ -163,7 +163,7 @@ describe('a leader cut off from its followers only', () => {
     expect(await readHealed()).toEqual(['before', 'alone']);
   });
 
-  it('yields only once when no broker reaches another', async () => {
+  it('gives up leadership only once when no broker can reach any other', async () => {
     const { time, cut, state, readHealed } = await cutOff('all');
     cut(3, 4);
     await time.advance(40_000);
@@ -199,7 +199,7 @@ describe('a leader cut off from its followers only', () => {
     });
   });
 
-  it('yields to the only follower that reaches it, and again after regaining leadership', async () => {
+  it('transfers leadership to the only follower that can reach it each time it becomes leader', async () => {
     const { time, cluster, client } = await fiveReplicas(1);
     const producer = client.producer({ acks: 'all' });
     for (let offset = 0n; offset < 35n; offset++) {

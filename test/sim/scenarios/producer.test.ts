@@ -92,7 +92,7 @@ describe('producer retries', () => {
     expect(await log()).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('are deduplicated by a newly built replica, with further batches queued', async () => {
+  it('are deduplicated by a newly added replica while further batches are queued', async () => {
     const { run, send, sendUnanswered, moveToNew, log } = await setUp();
     await run(send('a'));
     const values = 'b c d e f g h i'.split(' ');
@@ -102,7 +102,7 @@ describe('producer retries', () => {
     expect(await log()).toEqual(['a', ...values]);
   });
 
-  it('fail with UNKNOWN_PRODUCER at a replica built after the records were deleted', async () => {
+  it('fail with UNKNOWN_PRODUCER at a replica added after the earlier records were deleted', async () => {
     const { admin, run, send, sendUnanswered, moveToNew, log } = await setUp();
     await run(send('a'));
     const retry = await sendUnanswered(['b']);
@@ -113,7 +113,7 @@ describe('producer retries', () => {
     expect(await log()).toEqual(['c']);
   });
 
-  it('deliver a lost first batch to a replica built after a deletion', async () => {
+  it('deliver a lost first batch to a replica that was added after records were deleted', async () => {
     const { time, cluster, admin, leader, run, send, moveToNew, log } = await setUp();
     await run(send('without a sequence', { acks: 'none' }));
     await time.advance(500);
@@ -160,7 +160,7 @@ describe('producer retries', () => {
     expect(await log()).toEqual(['a', 'b', 'c']);
   });
 
-  it('deduplicate a conditional batch that now exceeds max.message.bytes', async () => {
+  it('deduplicate a batch with expectedOffset that now exceeds max.message.bytes', async () => {
     const { time, admin, leader, run, send, sendUnanswered, log } = await setUp();
     await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
     await run(send('a'));
@@ -188,7 +188,7 @@ describe('producer retries', () => {
     expect(ranges).toMatchObject([{ isDuplicate: true, leaderEpoch }]);
   });
 
-  it('are covered by a barrier when an earlier batch was deleted', async () => {
+  it('are confirmed as durable by barrier() even if an earlier batch was deleted', async () => {
     const { time, producer, admin, leader, run, send, sendUnanswered } = await setUp();
     await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
     await run(send('a'));

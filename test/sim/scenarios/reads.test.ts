@@ -9,7 +9,7 @@ import { valuesOf } from '../../client/support/records.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { startCluster } from './setup.ts';
 
-describe('a long poll at a replica that goes away', () => {
+describe('a long-poll fetch from a replica that becomes unavailable', () => {
   /** A long poll at the follower of a partition. */
   async function startLongPoll() {
     const { world, cluster, client } = await startCluster(
@@ -180,7 +180,7 @@ describe('an offset beyond the log end that a deposed leader reports', () => {
     return { run, staleClient };
   }
 
-  it('is a valid start for a bounded read', async () => {
+  it('is a valid start for a read with an end offset', async () => {
     const { run, staleClient } = await withDeposedLeader();
     const from = { offset: 2n };
     const reader = staleClient.reader({

@@ -51,7 +51,7 @@ describe('a replica that cannot be removed until the target replicas are in sync
     { acks: 'all', minimum: '2', target: [2, 3, 5], down: [2, 3] },
     { acks: 'semi-sync', minimum: '1', target: [2, 3], down: [3] },
   ] as const)(
-    'still counts for $acks on the way to $target, even after a restart',
+    'still counts towards acks=$acks during a reassignment to $target, even after a restart',
     async ({ acks, minimum, target, down }) => {
       const { world, cluster, client } = await startCluster(
         ['controller', 'broker', 'broker', 'broker', 'broker'],

@@ -72,7 +72,7 @@ describe('a slow follower catching up during constant deletions', () => {
     expect(stalls.length).toBeLessThanOrEqual(4);
   });
 
-  it('leaves a delayed deletion to the next leader after a transfer', async () => {
+  it('causes a pending deletion to be completed by the next leader after a leadership transfer', async () => {
     const { time, client, deleted } = await rejoining(1, 400);
     let before = -1n;
     for (let poll = 0; poll < 100 && deleted() !== before; poll++) {
@@ -113,7 +113,7 @@ describe('an expired segment that cannot be removed', () => {
 });
 
 describe('records deleted while a replica is out of the ISR', () => {
-  it('stay deleted after an election, although that replica is preferred and equally long', async () => {
+  it('stay deleted after an election, even if that replica is preferred and has the same log end offset', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time, network } = world;

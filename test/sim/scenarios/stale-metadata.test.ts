@@ -63,7 +63,7 @@ describe('brokers that clients reach but the controller does not', () => {
     expect(new Set(placed)).toEqual(new Set([partition]));
   });
 
-  it('a client that switches to another stale broker moves on again', async () => {
+  it('a client keeps switching brokers when the next one also has stale metadata', async () => {
     const { time, run, cutOff, grow, open } = await withTopic();
     const clients = await run(Promise.all(open()));
     await cutOff([2, 3, 4]);
@@ -91,7 +91,7 @@ describe('brokers that clients reach but the controller does not', () => {
     cluster.node(3)?.pause();
     await time.advance(5_000);
     for (const { admin } of await run(Promise.all(open())))
-      expect(await run(admin.listTopics({ asTold: true }))).toMatchObject([{ name: 't' }]);
+      expect(await run(admin.listTopics({ cached: true }))).toMatchObject([{ name: 't' }]);
   });
 });
 

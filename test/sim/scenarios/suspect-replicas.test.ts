@@ -4,7 +4,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('recopying a compacted log', () => {
+describe('replicating a compacted log again after possible data loss', () => {
   const records = 20;
 
   /** Starts two brokers that both hold all records. The first is the leader. */
@@ -32,7 +32,7 @@ describe('recopying a compacted log', () => {
     return { time, network, cluster, admin, run, until, controller, first, second, state, ends };
   }
 
-  it('does not empty a suspect that joined the ISR while its topic became compacted', async () => {
+  it('does not wipe a replica that rejoined the ISR while its topic became compacted', async () => {
     const fixture = await setUp({ flush: 'os', 'min.insync.replicas': '2' });
     const { time, network, cluster, admin, until, controller, first, second, state } = fixture;
     await time.advance(15_000);
@@ -166,7 +166,7 @@ describe('a broker that lost its page cache', () => {
   });
 });
 
-describe('a suspect that learns from one snapshot that it joined and left the ISR', () => {
+describe('a replica with possible data loss whose ISR entry and exit arrive in one metadata snapshot', () => {
   const causes = ['a power loss', 'damage'] as const;
 
   it.each(causes)('is elected from the ELR after %s', async (cause) => {
@@ -210,7 +210,7 @@ describe('a suspect that learns from one snapshot that it joined and left the IS
 });
 
 describe('an ISR expansion committed together with the fencing of the leader', () => {
-  it('elects the former suspect, which learns only during the election that it is in sync', async () => {
+  it('elects the recovered replica, which learns only during the election that it is in sync', async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],
       3_000,

@@ -70,7 +70,7 @@ describe('a leader whose log is damaged below the last checkpoint', () => {
     });
   });
 
-  it('reports in the election that follows a failed append', async () => {
+  it('lets a follower be elected after an append fails', async () => {
     const scene = await damageBelowCheckpoint('all', 'missing batch');
     const { time, follower, leaderId, send } = scene;
     follower.start();
@@ -116,7 +116,7 @@ describe('a replica that lost the end of its log in a crash', () => {
     expect([leader.starts, leaderId()]).toEqual([3, undefined]);
   });
 
-  it('names the missing broker and lets an operator force the election', async () => {
+  it('blocks the election on a named offline broker until an operator forces it', async () => {
     const { time, client, follower, leaderId } = await damagedLeaderReturns('all', 'flipped bit');
     const { partitions } = await time.complete(client.admin.describeTopic('t'), 30_000);
     expect(partitions[0]?.waitingFor).toContain(`broker ${follower.id} down`);

@@ -77,7 +77,7 @@ describe('unclean.recovery=longest', () => {
   });
 });
 
-describe('a bounded read from the log end or beyond after an unclean election', () => {
+describe('a read with an end offset from the log end or beyond after an unclean election', () => {
   /** Keeps two of five records of epoch 1, then writes `later` records to the new leader. */
   async function truncatedLog(later: number) {
     const roles = ['controller', 'broker', 'broker'] as const;

@@ -49,7 +49,7 @@ describe('MemoryNetwork faults', () => {
     );
   });
 
-  test('a one-way cut times out the link on the receiving side first', async () => {
+  test('blocking one direction times out the connection on the receiving side first', async () => {
     const { stream, remote, seen } = await connected(world);
     const cutAt = world.time.now();
     world.network.cut(node1, node2);
@@ -74,7 +74,7 @@ describe('MemoryNetwork faults', () => {
     expect([...seen.closed, ...remote.seen.closed]).toEqual([]);
   });
 
-  test('a brief cut loses no data', async () => {
+  test('a brief network partition loses no data', async () => {
     const { stream, remote } = await connected(world);
     world.network.cutBoth(node1, node2);
     stream.send(Buffer.from('held'));
@@ -85,7 +85,7 @@ describe('MemoryNetwork faults', () => {
     expect(remote.seen.closed).toEqual([]);
   });
 
-  test('a dial across a cut is unreachable until the cut is healed', async () => {
+  test('connecting across a network partition fails until the partition heals', async () => {
     const [a, b] = [await world.node(1), await world.node(2)];
     const accepted = acceptAll(b, 'raft');
     world.network.cut(node2, node1);

@@ -86,7 +86,7 @@ describe('MemoryDisk power loss', () => {
     expect(outcomes.size).toBeGreaterThan(20);
   });
 
-  test('in prefix mode leaves the writes up to some point, in order', async () => {
+  test('keeps only a prefix of the unsynced writes in prefix mode', async () => {
     const lengths = new Set<number>();
     for (let seed = 0; seed < 200; seed++) {
       const { disk, file } = await diskWith('');
@@ -196,7 +196,7 @@ describe('MemoryDisk power loss', () => {
     expect(await contentOf(disk.mount(), '/d/a')).toBe('text');
   });
 
-  test('the same seed leaves the same image', async () => {
+  test('leaves the same disk contents for the same seed', async () => {
     const images = [1, 1].map(async (seed) => {
       const { disk, fs, file } = await diskWith('x'.repeat(10_000));
       for (let index = 0; index < 20; index++) {
@@ -310,7 +310,7 @@ describe('disk faults', () => {
     expect(await disk.mount().freeBytes('/d')).toBe(11);
   });
 
-  test('operations are counted', async () => {
+  test('the simulated disk counts its operations', async () => {
     const { disk, file } = await diskWith('');
     const before = disk.countOf('sync');
     await file.sync();

@@ -63,7 +63,7 @@ describe('MemoryKeyValueStorage power loss', () => {
     expect(await codeOf(() => store.commit([]))).toBe('CLOSED');
   });
 
-  test('loses and tears an unsynced store, unless it was closed', async () => {
+  test('can lose or partly apply the commits of an unsynced store that was not closed', async () => {
     const counts = new Set<number>();
     for (let seed = 0; seed < 20; seed++) {
       const storage = new MemoryKeyValueStorage();

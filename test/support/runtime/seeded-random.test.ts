@@ -30,7 +30,7 @@ describe('SeededRandom', () => {
     );
   });
 
-  test('forks do not depend on what was drawn before, and differ by label', () => {
+  test('derives child generators from their label, regardless of earlier draws', () => {
     const fresh = new SeededRandom(42);
     const used = new SeededRandom(42);
     draws(used);

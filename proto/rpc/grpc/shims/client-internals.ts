@@ -116,7 +116,8 @@ export function trackConnections(channel: Channel, clock: Clock): () => void {
     trackSockets(connector, sockets);
     const connect = connector.connect.bind(connector);
     connector.connect = (address, ...others) => {
-      if (isEnded) return Promise.reject(new Error('the channel is closed'));
+      if (isEnded)
+        return Promise.reject(new Error('cannot start the gRPC call: the channel is closed'));
       const attempt = new AbortController();
       attempts.add(attempt);
       const connecting = connect({ ...address, signal: attempt.signal }, ...others);

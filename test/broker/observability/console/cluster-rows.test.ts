@@ -49,7 +49,7 @@ describe('web console cluster view', () => {
     const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
     expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
     const steps = countMapSteps(() =>
-      expect(rows.delta(afterDelete).goneTopics).toHaveLength(1_999),
+      expect(rows.delta(afterDelete).deletedTopics).toHaveLength(1_999),
     );
     expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
     expect(steps).toBeLessThan(10 * topics.length);

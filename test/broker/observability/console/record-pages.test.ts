@@ -28,9 +28,15 @@ describe('console record pages', () => {
     const producer = client.producer();
     for (const value of ['a', 'b', 'c']) await producer.send({ topic: 'orders', value });
     const newest = await page(client, 'from=latest&count=2');
-    expect([newest.records.map(({ offset }) => offset), newest.isCut]).toEqual([['1', '2'], false]);
+    expect([newest.records.map(({ offset }) => offset), newest.isTruncated]).toEqual([
+      ['1', '2'],
+      false,
+    ]);
     const oldest = await page(client, 'from=earliest&count=2');
-    expect([oldest.records.map(({ offset }) => offset), oldest.isCut]).toEqual([['0', '1'], true]);
+    expect([oldest.records.map(({ offset }) => offset), oldest.isTruncated]).toEqual([
+      ['0', '1'],
+      true,
+    ]);
   });
 
   it('limits the response size when records consist mostly of headers', async () => {
@@ -44,7 +50,7 @@ describe('console record pages', () => {
     const record = { topic: 'orders', value: 'v', headers };
     await Promise.all(Array.from({ length: 40 }, () => producer.send(record)));
     const response = await page(client, 'from=earliest&count=40');
-    expect(response.isCut).toBe(true);
+    expect(response.isTruncated).toBe(true);
     expect(JSON.stringify(response).length).toBeLessThan(600_000);
   });
 
@@ -56,7 +62,7 @@ describe('console record pages', () => {
     for (const value of [Buffer.alloc(1_024), Buffer.alloc(1_500), Buffer.alloc(1_500, 'a')])
       await cluster.run(producer.send({ topic: 'orders', value }));
     const { records } = await cluster.run(page(client, 'from=earliest', cluster.clientClock));
-    expect(records.map(({ value }) => [value?.form, value?.isCut])).toEqual([
+    expect(records.map(({ value }) => [value?.form, value?.isTruncated])).toEqual([
       ['hex', false],
       ['hex', true],
       ['text', false],

@@ -88,7 +88,7 @@ const roundRobin = [
   [3, 1, 2],
 ];
 
-describe('planSpread', () => {
+describe('replica balancing plan', () => {
   it('preserves replication factor and rack diversity, and adds replicas only to active brokers', () => {
     fc.assert(
       fc.property(anyLayout, (spec) => {
@@ -198,7 +198,7 @@ describe('planSpread', () => {
     expect(planSpread(buildCluster({ racks: ['', '', 'b', 'b'], topics })).moves).toEqual([]);
   });
 
-  it('keeps an imbalance that rack diversity requires', () => {
+  it('leaves replica counts uneven when rack diversity requires it', () => {
     const spec = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
     const { brokers } = planSpread(buildCluster(spec));
     expect(brokers.map((item) => item.replicasAfter)).toEqual([4, 2, 2]);
@@ -215,7 +215,7 @@ function balancedLayout(brokers: number, partitions: number): number[][] {
   });
 }
 
-describe('planSpread failover order', () => {
+describe('replica order in a balancing plan', () => {
   const leadersPerBroker = 60;
   const growths = [1, 3].flatMap((racks) => [
     { before: 3, after: 4, racks, copies: racks === 1 ? 180 : 120 },
@@ -224,7 +224,7 @@ describe('planSpread failover order', () => {
   ]);
 
   it.each(growths)(
-    'gives no broker twice its share of a failover, without extra copies: $before to $after brokers in $racks racks',
+    'gives no broker twice its share of the leaderships of a failed broker: $before to $after brokers in $racks racks',
     ({ before, after, racks, copies }) => {
       const all = balancedLayout(before, after * leadersPerBroker);
       for (const topics of [[all], all.map((replicas) => [replicas])]) {
@@ -245,7 +245,7 @@ describe('planSpread failover order', () => {
     },
   );
 
-  it('puts an inactive broker last in the partitions that move', () => {
+  it('lists an inactive broker last among the replicas of a reassigned partition', () => {
     const topics = [Array.from({ length: 6 }, () => [1, 2, 3])];
     const { moves } = planSpread(buildCluster({ racks: ['', '', '', ''], inactive: [2], topics }));
     expect(new Set(moves.map(({ to }) => to[2]))).toEqual(new Set([2]));

@@ -17,7 +17,7 @@ describe('highwater cluster drain', () => {
     });
   });
 
-  it('fails and lists the partitions that have no successor', async () => {
+  it('fails and lists the partitions that no other broker can lead', async () => {
     cluster = new FakeCluster(2);
     cluster.createTopic('orders', 4);
     cluster.fence(2);

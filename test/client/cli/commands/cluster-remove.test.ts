@@ -38,7 +38,7 @@ describe('highwater cluster remove', () => {
     expect(err).toContain('highwater cluster drain 2 --undo');
   });
 
-  it('fails when all running reassignments are blocked, even if a node could take the rest', async () => {
+  it('fails when every running reassignment waits for a fenced broker, even with a spare broker', async () => {
     cluster.completesReassignments = false;
     cluster.reassign('orders', 0, [1, 3].map(nodeId));
     cluster.start(4);

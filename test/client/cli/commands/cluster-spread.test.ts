@@ -22,7 +22,7 @@ const spread = (line: string, signal = new AbortController().signal) =>
   runSimulated(cluster, clusterSpreadCommand, line, { signal });
 
 describe('highwater cluster spread', () => {
-  it('gives a new broker its share, after which a second run changes nothing', async () => {
+  it('moves an even share of the replicas to a new broker in a single run', async () => {
     const { code, out, err } = await spread('--json');
     expect(code).toBe(0);
     expect(out.trim().split('\n')).toEqual(

@@ -41,7 +41,7 @@ describe('highwater produce', () => {
     expect(code).toBe(1);
   });
 
-  it('warns that the written records may not be the first ones after a failed send', async () => {
+  it('warns after a failed send that the written records may not be a prefix of the input', async () => {
     const lines = '{"value":"a"}\n{"value":"b","partition":2}\n{"value":"c"}\n';
     const { err } = await runSimulated(cluster, produceCommand, 'copy --format ndjson', lines);
     expect(valuesIn('copy')?.flat().toSorted()).toEqual(['a', 'c']);

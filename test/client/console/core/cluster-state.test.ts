@@ -8,7 +8,7 @@ import {
 import type { StateMessage } from '../../../../proto/console/messages.ts';
 import { buildState, event, message, orders, row, snapshot } from './feed-fixtures.ts';
 
-describe('applyMessage', () => {
+describe('web console cluster state', () => {
   it('applies deltas on top of the snapshot', () => {
     const state = buildState(
       snapshot,
@@ -22,7 +22,7 @@ describe('applyMessage', () => {
 
   it('drops deleted topics and those missing from a new snapshot', () => {
     expect(buildState(snapshot, message({ isFull: true })).ordered).toEqual([]);
-    expect(buildState(snapshot, message({ goneTopics: [1] })).ordered).toEqual([]);
+    expect(buildState(snapshot, message({ deletedTopics: [1] })).ordered).toEqual([]);
   });
 
   it('updates partition health when min ISR changes', () => {
@@ -63,11 +63,11 @@ describe('applyMessage', () => {
   });
 });
 
-describe('applyMessage with thousands of topics', () => {
+describe('web console cluster state with thousands of topics', () => {
   const handles = Array.from({ length: 4_000 }, (_, index) => index + 1);
   const emptyDelta: StateMessage = {
     ...{ kind: 'state', isFull: false, wallMs: 1_000, revision: 1, isStale: false },
-    ...{ controller: 1, term: 1, nodes: [], topics: [], goneTopics: [], partitions: [] },
+    ...{ controller: 1, term: 1, nodes: [], topics: [], deletedTopics: [], partitions: [] },
     replicas: [],
   };
   const manyTopics: StateMessage = {
@@ -90,7 +90,7 @@ describe('applyMessage with thousands of topics', () => {
     ),
   };
 
-  it('visits each partition only once when deleting them', () => {
+  it('visits each partition only once when the topics are deleted', () => {
     const state = emptyState();
     applyMessage(state, manyTopics);
     let visits = 0;
@@ -102,7 +102,7 @@ describe('applyMessage with thousands of topics', () => {
       };
       if (topic.handle > 1) Object.defineProperty(partition, 'topic', { get });
     }
-    applyMessage(state, { ...emptyDelta, goneTopics: handles.slice(1) });
+    applyMessage(state, { ...emptyDelta, deletedTopics: handles.slice(1) });
     expect(visits).toBe(manyTopics.partitions.length - 3);
     expect(state.ordered).toHaveLength(3);
   });

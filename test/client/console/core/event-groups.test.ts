@@ -15,7 +15,7 @@ describe('console event timeline', () => {
     expect(others).toEqual([]);
   });
 
-  it('shows node events for a partition, but not events of a topic named like a node', () => {
+  it('includes node events in the timeline of a partition without confusing node IDs with topic names', () => {
     const many = summarySubject(30, 'orders/1');
     const subjects = ['orders/0', 'orders/1', 'broker 3', 'controller 1', 'brokerage/0', many];
     const shown = subjects.filter((subject) => mayAffect({ ...event(1), subject }, 'orders/0'));

@@ -28,7 +28,7 @@ export function message(overrides: Partial<StateMessage>): StateMessage {
     term: 1,
     nodes: [],
     topics: [],
-    goneTopics: [],
+    deletedTopics: [],
     partitions: [],
     replicas: [],
     ...overrides,

@@ -7,7 +7,7 @@ import {
 import { uncommittedCount } from '../../../../client/console/core/partition-health.ts';
 import { buildState, message, row, snapshot } from './feed-fixtures.ts';
 
-describe('chooseScale', () => {
+describe('web console offset axis', () => {
   it('spans the slowest in-sync replica and the log end', () => {
     const [view] = buildState(snapshot, message({ partitions: [{ ...row, isr: [1, 2] }] })).ordered;
     if (view === undefined) throw new Error('expected a partition');
@@ -25,7 +25,7 @@ describe('chooseScale', () => {
     expect(uncommittedCount(view)).toBe(10);
   });
 
-  it('keeps the previous width while the replicas fit in it', () => {
+  it('keeps its range while all replica offsets still fit', () => {
     const [view] = buildState(snapshot, message({ partitions: [{ ...row, isr: [1, 2] }] })).ordered;
     if (view === undefined) throw new Error('expected a partition');
     expect(chooseScale(view, 200).to).toBe(200);

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { createHistory, recordHistory } from '../../../../client/console/core/partition-history.ts';
 import { buildState, message, orders, row, snapshot } from './feed-fixtures.ts';
 
-describe('recordHistory', () => {
+describe('web console partition history', () => {
   const bills = { ...orders, handle: 2, name: 'bills' };
 
-  it('follows a topic whose handle changes after a reconnect', () => {
+  it('keeps the history of a topic that the server renumbers after a reconnect', () => {
     const history = createHistory();
     recordHistory(history, buildState(snapshot), undefined);
     const again = {
@@ -39,7 +39,7 @@ describe('recordHistory', () => {
     const both = [snapshot, message({ topics: [bills], partitions: [{ ...row, topic: 2 }] })];
     recordHistory(history, buildState(...both), undefined);
     history.scales.set('orders/0', 20);
-    recordHistory(history, buildState(...both, message({ goneTopics: [1] })), undefined);
+    recordHistory(history, buildState(...both, message({ deletedTopics: [1] })), undefined);
     expect(history.scales.size).toBe(0);
     expect([...history.lag.keys(), ...history.periods.keys()]).toEqual(['bills/0', 'bills/0']);
   });

@@ -15,17 +15,17 @@ function find(host: string, listenAddress: (id: number) => string) {
       voter: 'voter',
       leaders: 0,
       replicas: 0,
-      heardMs: 100,
+      statsAgeMs: 100,
       http: listenAddress(id),
-      figures: null,
+      stats: null,
     }),
   );
   const { links, areReachable } = findPeerConsoles({ ...emptyState(), node: 1, nodes }, host);
   return { areReachable, urls: links.map(({ url }) => url) };
 }
 
-describe('findPeerConsoles', () => {
-  it('considers peers reachable if the page was loaded from the address its node reports', () => {
+describe('links to the web consoles of other nodes', () => {
+  it('count as reachable if the page was loaded from the address its own node reports', () => {
     const urls = ['http://10.0.0.2:9094', 'http://10.0.0.3:9094'];
     expect(find('10.0.0.1:9094', (id) => `10.0.0.${id}:9094`)).toEqual({
       areReachable: true,
@@ -36,16 +36,16 @@ describe('findPeerConsoles', () => {
     expect(find('localhost:9091', local)).toMatchObject({ areReachable: true });
   });
 
-  it('omits loopback addresses of other machines', () => {
+  it('omit loopback addresses of other machines', () => {
     expect(find('127.0.0.1:9094', () => '127.0.0.1:9094').urls).toEqual([]);
   });
 
-  it('does not consider peers reachable behind a tunnel, port mapping or proxy', () => {
+  it('do not count as reachable behind a tunnel, port mapping or proxy', () => {
     for (const host of ['localhost:8080', '127.0.0.1:9094', 'dashboard.example.org'])
       expect(find(host, () => '0.0.0.0:9094').areReachable, host).toBe(false);
   });
 
-  it('links to HTTPS consoles with https://', () => {
+  it('use https:// for consoles with TLS', () => {
     const urls = ['https://10.0.0.2:9094', 'https://10.0.0.3:9094'];
     expect(find('10.0.0.1:9094', () => 'https://0.0.0.0:9094')).toEqual({
       areReachable: true,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { createRateMeter, sampleRates } from '../../../../client/console/core/rates.ts';
 import type { NodeRow } from '../../../../proto/console/messages.ts';
 
-describe('sampleRates', () => {
+describe('web console throughput sampling', () => {
   it('resumes immediately when the node clock goes backwards', () => {
     const meter = createRateMeter();
     sampleRates(meter, [node(0)], 9_000);
@@ -23,7 +23,7 @@ describe('sampleRates', () => {
   it('does not use stale node stats as a baseline', () => {
     const meter = createRateMeter();
     // The first viewer in an hour receives the stats from an hour ago.
-    sampleRates(meter, [{ ...node(0), heardMs: 3_600_000 }], 1_000);
+    sampleRates(meter, [{ ...node(0), statsAgeMs: 3_600_000 }], 1_000);
     sampleRates(meter, [node(9_000_000)], 2_000);
     sampleRates(meter, [node(9_001_000)], 3_000);
     expect(meter.samples.map((sample) => sample.writtenBytesPerSecond)).toEqual([0, 1_000]);
@@ -40,9 +40,9 @@ function node(producedBytes: number): NodeRow {
     voter: null,
     leaders: 0,
     replicas: 0,
-    heardMs: 0,
+    statsAgeMs: 0,
     http: '',
-    figures: {
+    stats: {
       isReady: true,
       residentBytes: 0,
       loopDelayUs: 0,

@@ -8,14 +8,14 @@ function verdicts(...delaysMs: number[]): boolean[] {
   return delaysMs.map((delayMs, at) => {
     const message: StateMessage = {
       ...{ kind: 'state', isFull: at === 0, wallMs: at * 1_000, revision: 1, isStale: false },
-      ...{ controller: 1, term: 1, nodes: [], topics: [], goneTopics: [], partitions: [] },
+      ...{ controller: 1, term: 1, nodes: [], topics: [], deletedTopics: [], partitions: [] },
       replicas: [],
     };
     return delay.isBehind(message, message.wallMs + delayMs);
   });
 }
 
-describe('StreamDelay', () => {
+describe('web console update delay detection', () => {
   it.each([0, 3_600_000, -3_600_000])(
     'detects a growing delay with a clock skew of %i ms',
     (ms) => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { OffsetTracker } from '../../../../client/consumer/core/offset-tracker.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
-describe('OffsetTracker', () => {
+describe('the committable offset of a consumer', () => {
   it('never advances past an unhandled record, in any completion order', () => {
     const order = fc
       .uniqueArray(fc.nat(60), { minLength: 1 })
@@ -29,7 +29,7 @@ describe('OffsetTracker', () => {
     );
   });
 
-  it('never advances past an abandoned record', () => {
+  it('never advances past a record whose handling was abandoned', () => {
     const tracker = new OffsetTracker();
     for (const at of [0, 1, 2]) tracker.begin(offset(at), leaderEpoch(1), at);
     tracker.finish(offset(0));

@@ -12,7 +12,7 @@ const idle = {
 };
 
 describe('the linger policy', () => {
-  it('sends immediately when idle, unless nothing is ready', () => {
+  it('sends ready batches immediately when no request is in flight', () => {
     expect(shouldSend(idle)).toBe(true);
     expect(shouldSend({ ...idle, bytesReady: 0 })).toBe(false);
   });
@@ -27,7 +27,7 @@ describe('the linger policy', () => {
     expect(shouldSend({ ...busy, lingeredMs: maxLingerMs })).toBe(true);
   });
 
-  it('holds even a full request while the in-flight window is full', () => {
+  it('delays even a full request while the in-flight limit is reached', () => {
     const full = {
       ...idle,
       areAllIdle: false,
@@ -39,7 +39,7 @@ describe('the linger policy', () => {
     expect(shouldSend({ ...full, requestsInFlight: 1, bytesInFlight })).toBe(false);
   });
 
-  it('counts many small batches against the in-flight window', () => {
+  it('counts many small batches against the in-flight limit', () => {
     const busy = {
       ...idle,
       areAllIdle: false,

@@ -11,7 +11,7 @@ function createHarness(deadlineMs?: number): QueueHarness {
 const brokerError = (code: ConstructorParameters<typeof HighwaterError>[0]) =>
   new HighwaterError(code, code);
 
-describe('PartitionQueue', () => {
+describe('producer partition queue', () => {
   const notLeader = new HighwaterError('NOT_LEADER', 'not here');
 
   it('keeps at most five batches in flight', () => {
@@ -25,7 +25,7 @@ describe('PartitionQueue', () => {
     expect(harness.requests).toHaveLength(5);
   });
 
-  it('counts ready bytes within the in-flight window, up to the requested amount', () => {
+  it('counts as ready to send only the bytes of batches within the in-flight limit', () => {
     const harness = createHarness();
     for (let index = 0; index < 8; index++) harness.append(1);
     const { byteLength } = harness.queue.batches()[0] ?? { byteLength: 0 };
@@ -79,7 +79,7 @@ describe('PartitionQueue', () => {
     expect(harness.outcomes.get(0)).toBe('maybe-written');
   });
 
-  it('fails uncertain batches as maybe-written after data loss and continues with the rest', () => {
+  it('fails only the batches with an unknown outcome when the leader loses data', () => {
     const harness = createHarness();
     harness.append(1);
     harness.pump();
@@ -181,7 +181,7 @@ describe('PartitionQueue', () => {
     expect(harness.log.values).not.toContain(1);
   });
 
-  it('continues after an epoch bump while an uncertain batch is in flight', () => {
+  it('keeps sending after a producer epoch bump while a batch with an unknown outcome is in flight', () => {
     const harness = createHarness(100);
     harness.append(1);
     harness.append(1);
@@ -210,7 +210,7 @@ describe('PartitionQueue', () => {
     expect(harness.queue.next(1)).toBe(batch);
   });
 
-  it('without idempotence, sends one batch at a time and never retries an uncertain one', () => {
+  it('without idempotence, sends batches one by one and never retries one that may have been written', () => {
     const harness = new QueueHarness(new PartitionQueue<number[]>(false));
     harness.append(1);
     harness.append(1);
@@ -240,7 +240,7 @@ describe('PartitionQueue', () => {
   });
 });
 
-describe('PartitionQueue under random faults', () => {
+describe('producer partition queue under random faults', () => {
   const loss = fc.record({
     kind: fc.constant('lose' as const),
     count: fc.integer({ min: 1, max: 4 }),
@@ -306,7 +306,7 @@ describe('PartitionQueue under random faults', () => {
     );
   });
 
-  it('never duplicates, reorders or misreports other records when the leader loses data', () => {
+  it('keeps unaffected records ordered and free of duplicates when the leader loses data', () => {
     const any = fc.oneof({ weight: 20, arbitrary: step }, { weight: 1, arbitrary: loss });
     fc.assert(
       fc.property(fc.array(any, { maxLength: 120 }), (steps) => {
@@ -317,7 +317,7 @@ describe('PartitionQueue under random faults', () => {
   });
 });
 
-describe('PartitionQueue at sequence wraparound', () => {
+describe('producer partition queue at sequence number wraparound', () => {
   /** `left` sequence numbers remain before 0, and the log has forgotten the producer. */
   function nearWraparound(left: number): QueueHarness {
     const harness = new QueueHarness(new PartitionQueue<number[]>(true));

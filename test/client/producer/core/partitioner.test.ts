@@ -48,7 +48,7 @@ describe('key partitioning', () => {
   });
 });
 
-describe('StickyPartition', () => {
+describe('sticky partitioner', () => {
   const evenly = (count: number, randomInt: number) => ({
     count,
     randomInt: () => randomInt,

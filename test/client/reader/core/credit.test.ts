@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideGrants } from '../../../../client/reader/core/credit.ts';
 
-describe('fetch credit', () => {
-  it('never exceeds the budget by more than an eighth, including buffered bytes', () => {
+describe('fetch flow-control credit', () => {
+  it('never exceeds the prefetch limit by more than an eighth, including buffered bytes', () => {
     const stream = fc.record({ credit: fc.integer({ min: -500, max: 5_000 }) });
     const streams = fc.array(stream, { minLength: 1, maxLength: 5 });
     fc.assert(
@@ -26,7 +26,7 @@ describe('fetch credit', () => {
     );
   });
 
-  it('goes to a starved stream even if an idle one holds the whole budget', () => {
+  it('is granted to a waiting stream even if an idle stream holds all of it', () => {
     const idle = { credit: 10_000 };
     const starved = { credit: 0 };
     const [grant, ...more] = decideGrants([idle, starved], 10_000, 0);
@@ -35,13 +35,13 @@ describe('fetch credit', () => {
     expect(more).toHaveLength(0);
   });
 
-  it('is fully restored after a batch larger than the budget is consumed', () => {
+  it('is fully restored after a batch larger than the prefetch limit is consumed', () => {
     const overdrawn = { credit: 256_000 - 530_000 };
     const [grant] = decideGrants([overdrawn], 256_000, 0);
     expect(overdrawn.credit + (grant?.bytes ?? 0)).toBe(256_000);
   });
 
-  it('goes to every stream without credit when nothing is buffered', () => {
+  it('is granted to every stream that has run out once the buffer is empty', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),

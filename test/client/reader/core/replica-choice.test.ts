@@ -17,8 +17,8 @@ const replica = (id: number, more: Partial<ReplicaCandidate> = {}): ReplicaCandi
 
 const nearest = (rack?: string) => ({ readFrom: 'nearest', rack, tieBreaker: 0 }) as const;
 
-describe('chooseReplica', () => {
-  it('prefers the same rack only if that replica is live, in sync and not avoided', () => {
+describe('choosing a replica to fetch from', () => {
+  it('prefers a replica in the same rack only if it is live, in sync and has not failed recently', () => {
     const all = [replica(1), replica(2), replica(3)];
     expect(chooseReplica(all, nearest('r3'))?.nodeId).toBe(3);
     for (const unhealthy of [{ isInSync: false }, { isLive: false }, { isAvoided: true }]) {
@@ -27,7 +27,7 @@ describe('chooseReplica', () => {
     }
   });
 
-  it('falls back to the leader when every replica is avoided', () => {
+  it('falls back to the leader when every replica has failed recently', () => {
     const unhealthy = { isAvoided: true };
     const chosen = chooseReplica([replica(1, unhealthy), replica(2, unhealthy)], nearest());
     expect(chosen?.nodeId).toBe(1);

@@ -82,7 +82,7 @@ describe('bad input on the peer port', () => {
     await expectHealthyLink();
   });
 
-  test('disconnects a peer with an incomplete hello at the handshake timeout', async () => {
+  test('disconnects a peer with an incomplete handshake message at the handshake timeout', async () => {
     await attack([hello.subarray(0, 40)]);
     expect(lastLine()?.fields['detail']).toContain('handshake timed out');
     await expectHealthyLink();
@@ -94,7 +94,7 @@ describe('bad input on the peer port', () => {
     await expectHealthyLink();
   });
 
-  test('replies to an unsupported wire version with its own hello, then disconnects', async () => {
+  test('replies to an unsupported protocol version with its own version before disconnecting', async () => {
     const other = Buffer.from(hello);
     other.writeUInt16BE(9, 4);
     const response = await attack([other]);

@@ -52,7 +52,7 @@ describe('FaultProxy', () => {
     expect(proxy.bytesForwarded(clientNodeId, node)).toBe(bytes.length);
   });
 
-  it('forwards nothing while held and everything after healing', async () => {
+  it('delays all traffic while blocked and forwards it once unblocked', async () => {
     client.write('before');
     await receives(6);
     proxy.hold(clientNodeId, node);

@@ -23,7 +23,7 @@ function credentials(name: 'node' | 'stranger'): LinkCredentials {
 describeStreams('mutual TLS', () => createTcpWorld(() => credentials('node')));
 describeLifecycle('mutual TLS', () => createTcpWorld(() => credentials('node')));
 
-describe('peer link mutual TLS', () => {
+describe('inter-node link mutual TLS', () => {
   const worlds: LinkWorld[] = [];
   afterEach(async () => {
     await Promise.all(worlds.splice(0).map((world) => world.close()));
@@ -66,7 +66,7 @@ describe('peer link mutual TLS', () => {
     expect([seen.opened, accepted]).toEqual([[], []]);
   });
 
-  test('reports a mismatch when the listener has a certificate from an untrusted CA', async () => {
+  test('fails to connect to a peer whose certificate is from an untrusted CA', async () => {
     const impostor = await createWorld(() => credentials('stranger')).node(2);
     const node = await createWorld(() => credentials('node')).node(1);
     const seen = recorder();
@@ -75,7 +75,7 @@ describe('peer link mutual TLS', () => {
     expect(seen.closed).toEqual(['mismatch']);
   });
 
-  test('reports a mismatch when the certificate is for another name', async () => {
+  test('fails to connect to a peer whose certificate is for another host name', async () => {
     const target = await createWorld(() => credentials('node')).node(2);
     const otherName = { ...credentials('node'), serverName: 'another-cluster' };
     const node = await createWorld(() => otherName).node(1);
@@ -105,22 +105,25 @@ describe('peer link mutual TLS', () => {
       'below TLS 1.2',
       { ...keyPair('node'), maxVersion: 'TLSv1.1' as const, minVersion: 'TLSv1' as const },
     ],
-  ])('disconnects a TLS client %s before sending a hello', async (_what, options) => {
-    const target = await createWorld(() => credentials('node')).node(2);
-    const received: Buffer[] = [];
-    await new Promise<void>((resolve) => {
-      const socket = tls.connect({
-        port: target.address.port,
-        rejectUnauthorized: false,
-        ...options,
+  ])(
+    'disconnects a TLS client %s before starting the inter-node handshake',
+    async (_what, options) => {
+      const target = await createWorld(() => credentials('node')).node(2);
+      const received: Buffer[] = [];
+      await new Promise<void>((resolve) => {
+        const socket = tls.connect({
+          port: target.address.port,
+          rejectUnauthorized: false,
+          ...options,
+        });
+        socket.on('data', (chunk: Buffer) => received.push(chunk));
+        socket.on('error', () => {});
+        socket.on('close', () => resolve());
       });
-      socket.on('data', (chunk: Buffer) => received.push(chunk));
-      socket.on('error', () => {});
-      socket.on('close', () => resolve());
-    });
-    expect(received).toEqual([]);
-    await until(() => target.lines.some((line) => line.event === 'link-rejected'));
-  });
+      expect(received).toEqual([]);
+      await until(() => target.lines.some((line) => line.event === 'link-rejected'));
+    },
+  );
 
   test('presents renewed credentials to new connections', async () => {
     const network = createTcpNetwork({

@@ -13,7 +13,7 @@ import { SlowWork } from './slow-work.ts';
 
 const numbers = Array.from({ length: 40 }, (_, at) => at);
 const frames = numbers.map((at) => frame(Buffer.of(at)));
-describe('gRPC call scheduler (F29)', () => {
+describe('gRPC call scheduler', () => {
   let fixture: GrpcFixture;
   afterEach(() => fixture.close());
 
@@ -42,7 +42,7 @@ describe('gRPC call scheduler (F29)', () => {
     await raw.close();
   });
 
-  it('spreads the slow messages of one write over several ticks, in order', async () => {
+  it('yields to the event loop between slow messages that arrive together', async () => {
     const { seen, raw } = await slowServer();
     expect((await raw.call(chat.path, Buffer.concat(frames))).grpcStatus).toBe('0');
     expect(seen.taken).toEqual(numbers);
@@ -158,7 +158,7 @@ describe('gRPC call scheduler (F29)', () => {
     expect(dialled).toBeLessThan(10_000);
   });
 
-  it('does not evict calls for memory that is held only because they were queued', async () => {
+  it('does not cancel calls for exceeding the memory limit merely because they were queued', async () => {
     const { raw } = await slowServer({ maxReceiveBytes: 50_000 });
     const clients = await connectClients(frames.length);
     const ends = await Promise.all(

@@ -43,7 +43,7 @@ describe('batch framing', () => {
     );
   });
 
-  it('Rope produces valid gRPC frames', () => {
+  it('zero-copy serialization (Rope) produces valid gRPC frames', () => {
     fc.assert(
       fc.property(batch, (messages) => {
         const rope = new Rope(messages);
@@ -55,7 +55,7 @@ describe('batch framing', () => {
     );
   });
 
-  it('Rope rejects a frame of the wrong size', () => {
+  it('zero-copy serialization (Rope) rejects a frame of the wrong size', () => {
     const rope = new Rope([[Buffer.from('abc')]]);
     expect(() => rope.copy(Buffer.alloc(9), 5)).toThrow('must hold');
   });
@@ -96,12 +96,12 @@ describe('batch framing', () => {
     await fixture.close();
   });
 
-  it('the installed grpc-js passes the rope self-test', async () => {
+  it('the installed grpc-js supports zero-copy serialization', async () => {
     await verifyRopeSupport(silentLogger);
     expect(ropeSupport.isVerified).toBe(true);
   });
 
-  it('calls still work without rope support', async () => {
+  it('calls still work when zero-copy serialization is unavailable', async () => {
     const fixture = new GrpcFixture();
     onTestFinished(() => fixture.close());
     fixture.server.unary(echo, async (request) => request);

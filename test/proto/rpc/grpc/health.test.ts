@@ -67,7 +67,7 @@ describe('gRPC health service', () => {
     expect(seen).toEqual([1, 2]);
   });
 
-  it('rejects a second request on a watch stream (F6)', async () => {
+  it('rejects a second request on a watch stream', async () => {
     fixture = new GrpcFixture();
     const channel = await fixture.start();
     const closed = new Promise<unknown>((resolve) => {

@@ -58,7 +58,7 @@ describe('gRPC reflection service', () => {
     }
   });
 
-  it('stops reading from a client that does not read its responses (F6)', async () => {
+  it('stops reading from a client that does not read its responses', async () => {
     fixture = new GrpcFixture({ schema });
     fixture.server.unary(echo, async (request) => request);
     const channel = await fixture.start();

@@ -37,13 +37,13 @@ describe('GrpcServer with malformed calls', () => {
     expect(fixture.server.usage()).toMatchObject({ calls: 0, heldBytes: 0 });
   });
 
-  it('rejects an oversized length prefix before buffering the message (F1)', async () => {
+  it('rejects an oversized length prefix before buffering the message', async () => {
     const end = await raw.call(echo.path, frame(text('x'), 0, 0xffff_ffff));
     expect(end.grpcStatus).toBe('8');
     expect(fixture.server.usage().heldBytes).toBe(0);
   });
 
-  it('stops decompressing a message at the size limit (F2)', async () => {
+  it('stops decompressing a message at the size limit', async () => {
     // Use a server without the short deadline, which could expire first on a busy machine.
     const defaultFixture = new GrpcFixture();
     defaultFixture.server.unary(echo, async (request) => request);
@@ -56,7 +56,7 @@ describe('GrpcServer with malformed calls', () => {
     await defaultFixture.close();
   });
 
-  it('rejects invalid gzip data (F3)', async () => {
+  it('rejects invalid gzip data', async () => {
     const whole = gzipSync(Buffer.from('some text'));
     for (const body of [text('garbage'), whole.subarray(0, whole.length - 4)]) {
       const end = await raw.call(echo.path, frame(body, 1), { 'grpc-encoding': 'gzip' });
@@ -64,34 +64,34 @@ describe('GrpcServer with malformed calls', () => {
     }
   });
 
-  it('treats a message as uncompressed if its flag is unknown or no encoding is set (F4)', async () => {
+  it('treats a message as uncompressed if its flag is unknown or no encoding is set', async () => {
     for (const flag of [1, 7]) {
       const end = await raw.call(echo.path, frame(text('plain'), flag));
       expect([end.grpcStatus, end.bytes.subarray(5).toString()]).toEqual(['0', 'plain']);
     }
   });
 
-  it('rejects a unary call with zero, two or incomplete messages (F5)', async () => {
+  it('rejects a unary call with zero, two or incomplete messages', async () => {
     const none = await raw.call(echo.path, Buffer.alloc(0));
     const two = await raw.call(echo.path, Buffer.concat([frame(text('a')), frame(text('b'))]));
     const half = await raw.call(echo.path, frame(text('abc'), 0, 100));
     expect([none.grpcStatus, two.grpcStatus, half.grpcStatus]).toEqual(['3', '3', '3']);
   });
 
-  it('times out a request that is never completed (F6)', async () => {
+  it('times out a request that is never completed', async () => {
     const stream = raw.open(echo.path);
     const ended = endOf(stream);
     stream.write(frame(text('abc'), 0, 1_000_000));
     expect((await ended).grpcStatus).toBe('4');
   });
 
-  it('enforces the server deadline when the client asks for a longer one (F6)', async () => {
+  it('enforces the server deadline when the client asks for a longer one', async () => {
     const stream = raw.open(echo.path, { 'grpc-timeout': '3H' });
     expect((await endOf(stream)).grpcStatus).toBe('4');
   });
 
   it.each(['27000H', '43200M', '2147484S'])(
-    'treats grpc-timeout %s, which overflows a timer, as no timeout (F10)',
+    'treats grpc-timeout %s, which overflows a timer, as no timeout',
     async (timeout) => {
       const stream = raw.open(chat.path, { 'grpc-timeout': timeout });
       const ended = endOf(stream);
@@ -104,14 +104,14 @@ describe('GrpcServer with malformed calls', () => {
     },
   );
 
-  it('survives a rapid-reset attack (F8)', async () => {
+  it('survives a rapid-reset attack', async () => {
     for (let index = 0; index < 3_000 && !raw.session.destroyed; index++) {
       raw.open(echo.path).close(8);
       if (index % 100 === 99) await new Promise((resolve) => setImmediate(resolve));
     }
   });
 
-  it('rejects an invalid content type, path or timeout (F10)', async () => {
+  it('rejects an invalid content type, path or timeout', async () => {
     const html = await raw.call(echo.path, text('{}'), { 'content-type': 'text/html' });
     expect(html.httpStatus).toBe(415);
     for (const path of ['/__proto__', '/../etc/passwd', '/test.v1.Raw/', '/a/b/c', '/toString']) {
@@ -121,7 +121,7 @@ describe('GrpcServer with malformed calls', () => {
     expect(timeout.grpcStatus).toBe('13');
   });
 
-  it('survives huge headers and invalid base64 in binary headers (F10)', async () => {
+  it('survives huge headers and invalid base64 in binary headers', async () => {
     const large = await raw.call(echo.path, frame(text('x')), { 'x-large': 'a'.repeat(40_000) });
     expect(large.grpcStatus).toBe('0');
     const garbage = await raw.call(echo.path, frame(text('x')), { 'x-odd-bin': '!!!' });
@@ -132,13 +132,13 @@ describe('GrpcServer with malformed calls', () => {
     await tooLarge.close();
   });
 
-  it('rejects undecodable unary and stream messages with INVALID_ARGUMENT (F11)', async () => {
+  it('rejects undecodable unary and stream messages with INVALID_ARGUMENT', async () => {
     const unary = await raw.call(echo.path, frame(Buffer.from([0xff])));
     const stream = await raw.call(chat.path, frame(Buffer.from([0xff])));
     expect([unary.grpcStatus, stream.grpcStatus]).toEqual(['3', '3']);
   });
 
-  it('survives random bytes sent to the health service and to streams (F11)', async () => {
+  it('survives random bytes sent to the health service and to streams', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.constantFrom('/grpc.health.v1.Health/Check', '/grpc.health.v1.Health/Watch', chat.path),
@@ -177,7 +177,7 @@ describe('GrpcServer with malformed calls', () => {
     await endOf(stream);
   });
 
-  it('keeps serving other streams while one client does not read (F6)', async () => {
+  it('keeps serving other streams while one client does not read', async () => {
     const slow = raw.open(chat.path);
     slow.pause();
     slow.write(frame(Buffer.alloc(900_000, 1)));
@@ -208,7 +208,7 @@ const call = h2Frame({ ...request, flags: endHeaders }, headerBlock(chat.path));
 const largeWindow = h2Frame({ type: frameTypes.windowUpdate }, uint32(2 ** 31 - 1));
 const literal = Buffer.concat([Buffer.of(0, 1), Buffer.from('a'), Buffer.of(1), Buffer.from('b')]);
 
-describe('GrpcServer with invalid HTTP/2 frames (F9)', () => {
+describe('GrpcServer with invalid HTTP/2 frames', () => {
   let fixture: GrpcFixture;
   let witness: RpcChannel;
 

@@ -36,7 +36,7 @@ describe('GrpcServer limits', () => {
     await fixture.start();
   }
 
-  it('closes connections over the total limit and keeps serving the others (F7)', async () => {
+  it('closes connections over the total limit and keeps serving the others', async () => {
     await start({ maxConnections: 2 });
     const channel = fixture.channel();
     await channel.unary(echo, text('first'), { deadlineMs });
@@ -47,7 +47,7 @@ describe('GrpcServer limits', () => {
     second.destroy();
   });
 
-  it('closes connections over the per-address limit (F7)', async () => {
+  it('closes connections over the per-address limit', async () => {
     await start({ maxConnectionsPerAddress: 1 });
     await fixture.channel().unary(echo, text('first'), { deadlineMs });
     const other = new RawClient(fixture.port);
@@ -55,7 +55,7 @@ describe('GrpcServer limits', () => {
     expect(fixture.server.usage().connections).toBe(1);
   });
 
-  it('logs only once for an address that keeps exceeding its limit (F7)', async () => {
+  it('logs only once for an address that keeps exceeding its limit', async () => {
     const lines: LogLine[] = [];
     fixture = new GrpcFixture({
       limits: { maxConnectionsPerAddress: 2 },
@@ -68,7 +68,7 @@ describe('GrpcServer limits', () => {
     for (const socket of kept) socket.destroy();
   });
 
-  it('advertises and enforces the per-connection stream limit (F7)', async () => {
+  it('advertises and enforces the per-connection stream limit', async () => {
     await start({ maxStreamsPerConnection: 3 });
     const raw = new RawClient(fixture.port);
     const [settings] = (await once(raw.session, 'remoteSettings')) as [
@@ -81,7 +81,7 @@ describe('GrpcServer limits', () => {
     await raw.close();
   });
 
-  it('evicts a call when partial requests exceed the memory limit (F1, F6)', async () => {
+  it('evicts a call when partial requests exceed the memory limit', async () => {
     await start({ maxReceiveBytes: 2 * MiB, keepaliveMs });
     const raw = new RawClient(fixture.port);
     const streams = [1, 2, 3, 4].map(() => raw.open(echo.path));
@@ -94,7 +94,7 @@ describe('GrpcServer limits', () => {
     await expect.poll(() => fixture.server.usage().heldBytes).toBe(0);
   });
 
-  it('serves other clients while one hoards partial requests, and logs its address once (F1, F6)', async () => {
+  it('keeps serving other clients while one holds many incomplete requests open', async () => {
     const lines: LogLine[] = [];
     fixture = new GrpcFixture({
       limits: { maxReceiveBytes: 1 * MiB },
@@ -115,7 +115,7 @@ describe('GrpcServer limits', () => {
     await raw.close();
   });
 
-  it('releases delivered messages whether compression shrank or grew them (F1)', async () => {
+  it('frees the memory counted for a delivered message, whatever its compressed size', async () => {
     fixture = new GrpcFixture();
     let delivered = 0;
     fixture.server.stream(chat, () => ({ onMessage: () => void delivered++, onClose() {} }));
@@ -133,7 +133,7 @@ describe('GrpcServer limits', () => {
     await raw.close();
   });
 
-  it('closes a connection that never sends a byte (F6)', async () => {
+  it('closes a connection that never sends a byte', async () => {
     await start({ keepaliveMs: 50, keepaliveTimeoutMs: 50 });
     const silent = connect(fixture.port, '127.0.0.1');
     silent.on('error', () => {});
@@ -155,7 +155,7 @@ describe('GrpcServer limits', () => {
 });
 
 describe('GrpcServer with a client that does not read', () => {
-  it('resets its calls when unread responses exceed the limit, and serves others (F6)', async () => {
+  it('resets its calls when unread responses exceed the limit, and serves others', async () => {
     const fixture = new GrpcFixture({ limits: { maxUnreadResponseBytes: 2 * MiB, keepaliveMs } });
     fixture.server.unary(echo, async () => Buffer.alloc(500_000));
     await fixture.start();
@@ -174,7 +174,7 @@ describe('GrpcServer with a client that does not read', () => {
     await fixture.close();
   });
 
-  it('counts the unsent messages of cancelled streams against that limit (F6)', async () => {
+  it('counts the unsent messages of cancelled streams against the limit on unread responses', async () => {
     const fixture = new GrpcFixture({ limits: { maxUnreadResponseBytes: 2 * MiB, keepaliveMs } });
     fixture.server.stream(chat, (stream) => {
       stream.send(Buffer.alloc(500_000));
@@ -191,7 +191,7 @@ describe('GrpcServer with a client that does not read', () => {
     await fixture.close();
   });
 
-  it('applies backpressure at the send buffer limit and serves others (F6)', async () => {
+  it('applies backpressure at the send buffer limit and serves others', async () => {
     const fixture = new GrpcFixture();
     const message = Buffer.alloc(64 * 1024, 1);
     let sentBytes = 0;
@@ -311,7 +311,7 @@ describe('GrpcServer request memory', () => {
   let fixture: GrpcFixture;
   afterEach(() => fixture.close());
 
-  it('decompresses only a few messages at a time (F2)', async () => {
+  it('decompresses only a few messages at a time', async () => {
     const body = frame(gzipSync(Buffer.alloc(4 * MiB)), 1);
     const before = process.memoryUsage().arrayBuffers;
     let atFirst: number | undefined;
@@ -334,28 +334,25 @@ describe('GrpcServer request memory', () => {
     ['identity', frame(Buffer.alloc(MiB))],
     ['gzip', frame(gzipSync(Buffer.alloc(MiB)), 1)],
     ['deflate', frame(deflateSync(Buffer.alloc(MiB)), 1)],
-  ])(
-    'counts a complete %s request until the client half-closes (F1, F6)',
-    async (encoding, body) => {
-      fixture = new GrpcFixture();
-      fixture.server.unary(echo, async (request) => request);
-      await fixture.start();
-      const raw = new RawClient(fixture.port);
-      const call = raw.open(echo.path, { 'grpc-encoding': encoding });
-      const ended = endOf(call);
-      await new Promise((sent) => call.write(body, sent));
-      // This call queues behind the first, both on the connection and for decompression.
-      await raw.call(echo.path, body, { 'grpc-encoding': encoding });
-      await expect.poll(() => fixture.server.usage().heldBytes).toBe(MiB);
-      call.end();
-      expect((await ended).bytes.equals(frame(Buffer.alloc(MiB)))).toBe(true);
-      expect(fixture.server.usage().heldBytes).toBe(0);
-      await raw.close();
-    },
-  );
+  ])('includes a complete %s request until the client half-closes', async (encoding, body) => {
+    fixture = new GrpcFixture();
+    fixture.server.unary(echo, async (request) => request);
+    await fixture.start();
+    const raw = new RawClient(fixture.port);
+    const call = raw.open(echo.path, { 'grpc-encoding': encoding });
+    const ended = endOf(call);
+    await new Promise((sent) => call.write(body, sent));
+    // This call queues behind the first, both on the connection and for decompression.
+    await raw.call(echo.path, body, { 'grpc-encoding': encoding });
+    await expect.poll(() => fixture.server.usage().heldBytes).toBe(MiB);
+    call.end();
+    expect((await ended).bytes.equals(frame(Buffer.alloc(MiB)))).toBe(true);
+    expect(fixture.server.usage().heldBytes).toBe(0);
+    await raw.close();
+  });
 
   it.each([echo.path, chat.path])(
-    "closes a %s call with a partial message at the client's deadline (F6)",
+    "closes a %s call with a partial message at the client's deadline",
     async (path) => {
       fixture = new GrpcFixture();
       fixture.server.unary(echo, async (request) => request);

@@ -74,7 +74,7 @@ describe('gRPC over TLS', () => {
     expect(await callEcho(trusting)).toBe('CONNECTION_LOST not-written');
   });
 
-  it('counts unfinished handshakes against the per-address connection limit (F7)', async () => {
+  it('counts unfinished handshakes against the per-address connection limit', async () => {
     const overrides = { maxConnections: 8, maxConnectionsPerAddress: 4 };
     fixture = new GrpcFixture({ tls: serverTls, limits: overrides });
     fixture.server.unary(echo, async (request) => request);
@@ -164,7 +164,7 @@ describe('gRPC over TLS', () => {
     expect(await callEcho(trusting)).toBe('CONNECTION_LOST not-written');
   });
 
-  it('keeps the open connection when a client certificate is renewed, and uses it for the next', async () => {
+  it('uses a renewed client certificate for the next connection without closing the current one', async () => {
     const clientAuthority = Buffer.concat([pem('authority'), pem('stranger-authority')]);
     let tls = alice;
     const connector = new GrpcConnector({ clock: realClock, tls: () => tls });

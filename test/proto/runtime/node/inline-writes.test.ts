@@ -7,7 +7,7 @@ import { scratch } from './scratch.ts';
 
 const small = [Buffer.from('in'), Buffer.from('line')];
 
-describe('tryWriteInline on a real disk', () => {
+describe('synchronous fast path for file writes on a real disk', () => {
   /** Opens `count` files, attempts a write to each, and returns the first. */
   async function openFiles(count: number, maxBytes: number, mode: 'read' | 'write' = 'write') {
     const { root, dispose } = await scratch();
@@ -27,7 +27,7 @@ describe('tryWriteInline on a real disk', () => {
     { which: 'a small write among many files', count: 40, maxBytes: 6, isInline: true },
     { which: 'a small write among few files', count: 10, maxBytes: 6, isInline: false },
     { which: 'a large write among many files', count: 40, maxBytes: 5, isInline: false },
-  ])('$which is inlined: $isInline', async ({ count, maxBytes, isInline }) => {
+  ])('$which is written synchronously: $isInline', async ({ count, maxBytes, isInline }) => {
     const { file, path } = await openFiles(count, maxBytes);
     expect(file.tryWriteInline?.(small, 0)).toBe(isInline ? 6 : 0);
     expect(readFileSync(path, 'utf8')).toBe(isInline ? 'inline' : '');
@@ -41,7 +41,7 @@ describe('tryWriteInline on a real disk', () => {
   });
 });
 
-describe('InlineWrites with slow writes', () => {
+describe('synchronous fast path for file writes on a slow disk', () => {
   const hourMs = 3_600_000;
 
   /** Simulates a write every 10 ms for an hour. Counts the inlined ones and the time they block. */
@@ -67,7 +67,7 @@ describe('InlineWrites with slow writes', () => {
     },
   );
 
-  test('keeps inlining when the process is only occasionally preempted', () => {
+  test('stays enabled when the process is only occasionally preempted', () => {
     const { due, inlined } = simulateHour((write) => (write % 20 === 0 ? 12 : 0.1));
     expect(inlined).toBe(due);
   });

@@ -80,7 +80,7 @@ describe.skipIf(!mountable)('nodeFileSystem on a full disk (needs root to mount 
 });
 
 describe('coalesceForWritev', () => {
-  test('joins tiny neighbours, passes large ones uncopied and stays within 1024 vectors', () => {
+  test('merges only small adjacent buffers to stay within the writev limit of 1024', () => {
     const large = Buffer.alloc(8192, 'L');
     const coalesced = coalesceForWritev([
       Buffer.from('a'),
