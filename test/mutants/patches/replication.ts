@@ -495,4 +495,16 @@ export const replicationMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'replication/repair-only-from-isr',
+    rule: '6.6',
+    breaks: 'A corrupt leader that is alone in the ISR never yields to an intact ELR member.',
+    patches: [
+      {
+        file: 'broker/replication/log-maintenance.ts',
+        find: 'isr.includes(nodeId) || elr.includes(nodeId)',
+        replace: 'isr.includes(nodeId)',
+      },
+    ],
+  },
 ];
