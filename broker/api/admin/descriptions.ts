@@ -12,6 +12,7 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
+import { isTopicName } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
@@ -150,7 +151,9 @@ export async function describeTopic(
       partition: partitionNumber(0),
     });
     invariant(found.kind === 'failed', 'every hosted partition must be in the metadata');
-    throw failureToError(found.failure);
+    const facts = new Map(found.failure.facts);
+    if (isTopicName(name)) facts.set('topic', name);
+    throw failureToError({ ...found.failure, facts });
   }
   const { topicId, config } = topic;
   const states = [...topic.partitions.values()];

@@ -50,17 +50,20 @@ export async function withOfflineDirectory<Result>(
   if (lock === undefined) {
     throw new HighwaterError('INVALID_CONFIG', `A node is using ${path}; stop it first.`);
   }
+  await using _lock = onScopeExit(() => lock.release());
   const identity = await readIdentity(fs, path);
   const cleanShutdown = await readCheckedFile(fs, `${path}/clean-stop`);
-  const options = { clock: ports.clock, stalledMs: 60_000, onStalled() {}, onDead() {} };
-  const watchdog = new IoWatchdog(options);
   const meta = await ports.stores.open(`${path}/meta`, { durability: 'synced', tables: logTables });
+  await using _meta = onScopeExit(() => meta.close());
   const index = await openIndexStore(ports.stores, `${path}/index`);
+  await using _index = onScopeExit(() => index.close());
   const files = new OverlayFileSystem(fs);
   const handles = new HandlePool(files, maxIdleHandles);
-  const store = new LogStore(meta, watchdog);
-  const indexes = new IndexStore(index, options.clock, () => undefined);
+  const options = { clock: ports.clock, stalledMs: 60_000, onStalled() {}, onDead() {} };
+  const watchdog = new IoWatchdog(options);
   try {
+    const store = new LogStore(meta, watchdog);
+    const indexes = new IndexStore(index, options.clock, () => undefined);
     const redo =
       cleanShutdown === undefined
         ? await redoDirectoryJournal(path, store, { fs: files, handles })
@@ -69,10 +72,11 @@ export async function withOfflineDirectory<Result>(
   } finally {
     watchdog.close();
     await handles.close();
-    await index.close();
-    await meta.close();
-    await lock.release();
   }
+}
+
+function onScopeExit(release: () => Promise<void>): AsyncDisposable {
+  return { [Symbol.asyncDispose]: release };
 }
 
 /** Lists the log folders that have no metadata, except those of logs awaiting removal. */

@@ -1,40 +1,11 @@
-/** Cluster-wide decisions: bootstrap, producer ID blocks, the feature level and the voter set. */
+/** Cluster-wide decisions: producer ID blocks, the feature level and the voter set. */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record, type Voter } from '../../../proto/metadata/records.ts';
 import { featureLevels } from '../../../proto/model/feature-levels.ts';
-import {
-  type ClusterId,
-  type NodeId,
-  type ProducerId,
-  producerId,
-} from '../../../proto/model/ids.ts';
+import { type NodeId, type ProducerId, producerId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import { registeredBroker } from './brokers/heartbeat.ts';
 import { decided, type Outcome, rejected } from './decision.ts';
-
-/** Decides a cluster's first change. Repeating it with the same cluster ID has no effect. */
-export function decideBootstrap(
-  image: MetadataImage,
-  request: {
-    readonly clusterId: ClusterId;
-    readonly voters: readonly Voter[];
-    readonly featureLevel: number;
-  },
-): Outcome<undefined> {
-  if (image.clusterId === request.clusterId) return decided(undefined);
-  if (image.clusterId !== undefined) {
-    const facts = { clusterId: image.clusterId };
-    return rejected(
-      'CLUSTER_MISMATCH',
-      `the cluster was already bootstrapped with ID ${image.clusterId}`,
-      facts,
-    );
-  }
-  const evidence = { voters: request.voters.map(({ nodeId }) => nodeId).join(',') };
-  const subject = `cluster ${request.clusterId}`;
-  const event = { kind: 'cluster-formed', subject, reason: 'first start', evidence } as const;
-  return decided(undefined, [record('clusterFormed', request)], [event]);
-}
 
 const producerIdBlockSize = 1000;
 

@@ -14,6 +14,7 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
+import { isTopicName } from '../../../proto/metadata/topic-name.ts';
 import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
 import type { EventKind } from '../../../proto/model/events.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
@@ -64,7 +65,11 @@ export function rejected(code: ErrorCode, message: string, facts: ErrorFacts = {
 function findTopic(image: MetadataImage, name: string): TopicImage | Rejection {
   return (
     topicNamed(image, name) ??
-    rejected('UNKNOWN_TOPIC', `topic ${JSON.stringify(name.slice(0, 300))} does not exist`)
+    rejected(
+      'UNKNOWN_TOPIC',
+      `topic ${JSON.stringify(name.slice(0, 300))} does not exist`,
+      isTopicName(name) ? { topic: name } : {},
+    )
   );
 }
 

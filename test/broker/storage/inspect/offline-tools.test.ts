@@ -228,6 +228,19 @@ describe('withOfflineDirectory', () => {
     });
   });
 
+  it('releases the lock when a store fails to open', async () => {
+    const world = new LogWorld();
+    await world.start();
+    await world.create();
+    await world.stop();
+    const { clock } = world.time;
+    const fail = () => Promise.reject(new Error('unreadable store'));
+    const ports = { fs: world.disk.mount(clock), stores: { open: fail, wipe: fail }, clock };
+    const opening = withOfflineDirectory(ports, '/data', (directory) => verifyLogs(directory));
+    await expect(world.run(opening)).rejects.toThrow('unreadable store');
+    expect(await world.run(ports.fs.lock('/data/lock'))).toBeDefined();
+  });
+
   it('shows journaled batches after a power loss without modifying the files', async () => {
     const [logs, batches] = [24, 12];
     const world = new LogWorld();

@@ -60,6 +60,16 @@ describe('highwater topic', () => {
     expect(code).toBe(1);
   });
 
+  it('describe and alter suggest a similar name for an unknown topic', async () => {
+    await using real = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: real.brokers });
+    await client.admin.createTopic({ name: 'orders' });
+    const described = await runJson(real.brokers, topicDescribeCommand, 'ordrs');
+    expect(described.err).toContain('Did you mean "orders"?');
+    const altered = await runJson(real.brokers, topicAlterCommand, 'ordrs', '--partitions', '9');
+    expect(altered.err).toContain('Did you mean "orders"?');
+  });
+
   it('describe lists each setting with its source', async () => {
     await using real = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });

@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import {
-  decideBootstrap,
   decideFeatureLevel,
   decideProducerIds,
   decideVoters,
 } from '../../../../controller/state/core/cluster.ts';
-import { clusterId, nodeId, storageId } from '../../../../proto/model/ids.ts';
+import { nodeId, storageId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../../proto/model/offset.ts';
-import { theCluster, uuid } from '../../../proto/metadata/metadata-builders.ts';
+import { uuid } from '../../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, rejection } from '../decision-world.ts';
 
 describe('decideProducerIds', () => {
@@ -66,15 +65,7 @@ const member = (id: number, isLearner = false) => ({
   isLearner,
 });
 
-describe('cluster identity and voters', () => {
-  it('ignores a repeated bootstrap and rejects one with another cluster ID', () => {
-    const world = new DecisionWorld();
-    const again = { clusterId: theCluster, voters: [], featureLevel: 1 };
-    expect(decideBootstrap(world.image, again)).toMatchObject({ records: [] });
-    const other = { ...again, clusterId: clusterId(uuid(5)) };
-    expect(rejection(decideBootstrap(world.image, other)).code).toBe('CLUSTER_MISMATCH');
-  });
-
+describe('decideVoters', () => {
   it('rejects a voter set that has no voter or a duplicate node', () => {
     const world = new DecisionWorld();
     world.commit(decideVoters(world.image, [member(1), member(2, true)], 'added'));
