@@ -125,7 +125,7 @@ describe('data loss estimates of cluster elect', () => {
     second.kill();
     third.start();
     await time.advance(3_000);
-    expect((await runCli('t/0 --dry-run')).out).toContain('was not in sync');
+    expect((await runCli('t/0 --dry-run')).out).toContain('is not in the ISR or ELR');
     second.start();
     await time.advance(3_000);
     for (const line of ['t/0 --unclean', 't/0 --unclean --dry-run'])

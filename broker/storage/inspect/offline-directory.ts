@@ -96,7 +96,10 @@ const missingStore: KeyValueStore = {
   range: () => [],
   commit: () =>
     Promise.reject(
-      new HighwaterError('STORAGE_ERROR', 'cannot commit: the key-value store does not exist'),
+      new HighwaterError(
+        'STORAGE_ERROR',
+        'cannot write log metadata: the data directory has no metadata store',
+      ),
     ),
   close: () => Promise.resolve(),
 };

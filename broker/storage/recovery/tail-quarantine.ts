@@ -66,7 +66,7 @@ export class TailQuarantine {
     if (bytes > maxBytes || !space.mayUseReserve(bytes)) {
       throw new HighwaterError(
         'DISK_FULL',
-        `${bytes} bytes exceed the free disk space or the quarantine limit of ${maxBytes} bytes`,
+        `cannot keep a copy of the truncated batches: ${bytes} bytes exceed the free disk space or the quarantine limit of ${maxBytes} bytes`,
       );
     }
     await this.#shrinkTo(maxBytes - bytes);

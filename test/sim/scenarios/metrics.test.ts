@@ -230,7 +230,7 @@ describe('partition gauges without current metadata', () => {
     expect(await scrape()).toEqual(known);
   });
 
-  it('are omitted by a removed voter until it is added back', async () => {
+  it('are not exported by a controller while it is removed from the quorum', async () => {
     const roles = ['controller', 'controller', 'controller', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 3_000);
     const [node] = cluster.nodes.filter((other) => other !== cluster.activeController) as [SimNode];

@@ -244,7 +244,7 @@ function describeCandidate(partition: PartitionState, node: NodeId): string {
   const { isr, elr, roundPurpose, semiSyncMembers } = partition;
   // After a quorum recovery, the recorded ISR and ELR may be wrong in either direction.
   if (roundPurpose === 'operator') return 'its ISR membership is unknown after a quorum recovery';
-  if (!isr.includes(node) && !elr.includes(node)) return 'was not in sync';
+  if (!isr.includes(node) && !elr.includes(node)) return 'is not in the ISR or ELR';
   if (partition.unconfirmed.includes(node))
     return 'restarted uncleanly and may have lost the end of its log';
   // If an ISR or ELR member has reported, semi-sync writes are what the election still waits for.

@@ -278,7 +278,7 @@ describe('follower truncation and recovery', () => {
     expect(empty.log.stored).toBe(3);
   });
 
-  it('does not claim unflushed records in an election report after a truncation', () => {
+  it('reports only its flushed offset for a leader election after a truncation', () => {
     const state = replica(5, { storedEnd: offset(2) });
     applyInput(state, committed(1, ledBy(2, 3)));
     diverged(state, 1, 4);
@@ -340,7 +340,7 @@ describe('follower truncation and recovery', () => {
     expect(state.log.history.map(({ startOffset }) => startOffset)).toEqual([0, 3]);
   });
 
-  it('still reports possible data loss in an election if it joined the ISR before the corruption', () => {
+  it('a corrupt replica reports possible data loss in an election even if it is still in the ISR', () => {
     const state = replica(3, { isSuspect: true });
     const effects = applyInput(state, committed(1, ledBy(undefined, 2)));
     expect(effectsOfKind(effects, 'election-report')).toMatchObject([{ isSuspect: true }]);

@@ -82,7 +82,7 @@ describe('leader adding a follower to the ISR', () => {
     expect(state.watermark).toBe(3);
   });
 
-  it('holds back the high watermark for a formerly slow follower once it keeps up', () => {
+  it('makes the high watermark wait for a lagging follower once it is fast enough to join', () => {
     const state = chasing(joinWindowMs);
     write(state);
     report(state, 3, 2);

@@ -35,7 +35,7 @@ describe('broker session', () => {
     expect(expired()).toEqual([2, 3]);
   });
 
-  it('does not age while the controller is stalled', () => {
+  it('does not count controller stalls towards its timeout', () => {
     const { sessions, expired } = startSessions();
     for (let stalls = 0; stalls < 100; stalls++) advanceSessionClock(sessions, 1);
     expect(expired()).toEqual([]);

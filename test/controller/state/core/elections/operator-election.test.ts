@@ -129,7 +129,7 @@ describe('ElectLeader', () => {
       { nodeId: 2, suspect: false, why: 'has all records acknowledged at acks=all' },
       { nodeId: 3, suspect: false, why: 'has all records acknowledged at acks=all' },
       { nodeId: 4, suspect: true, why: 'its storage may have lost data' },
-      { nodeId: 5, suspect: false, why: 'was not in sync' },
+      { nodeId: 5, suspect: false, why: 'is not in the ISR or ELR' },
     ]);
   });
 
