@@ -4,11 +4,15 @@ const product = '^(proto|broker|controller|client)/';
 /** The folders that wire broker, controller and client together. */
 const compositionRoots = '^broker/(main|testing|demo)/';
 
+/** @type {(name: string, comment: string, from: object, to: object) => object} */
 function forbid(name, comment, from, to) {
   return { name, comment, severity: 'error', from, to };
 }
 
-/** Within the product, only `owners` may import `modules`. */
+/**
+ * Within the product, only `owners` may import `modules`.
+ * @type {(name: string, modules: string, owners: string | string[], alternative: string) => object}
+ */
 function restrict(name, modules, owners, alternative) {
   return forbid(
     `restricted-${name}`,

@@ -51,7 +51,14 @@ export default defineConfig({
         test: {
           name: 'tests',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone, ...searches],
+          exclude: [
+            'test/wide/**',
+            'test/soak/**',
+            'test/browser/**',
+            'test/disks/**',
+            ...alone,
+            ...searches,
+          ],
           // Modules hold no relevant state, and reloading them for each file doubles the run time.
           isolate: false,
         },

@@ -1,12 +1,6 @@
 import { defineConfig } from 'vitest/config';
 
 /**
- * These simulations run at the lowest priority, in parallel with other tests in `.ci/run`, so they
- * need a long timeout.
- */
-const seeds = ['test/wide/sim-clusters.test.ts', 'test/wide/sim-seeds.test.ts'];
-
-/**
  * Slow tests with real processes or many iterations. Files run serially, because one cluster keeps
  * two cores busy.
  */
@@ -19,11 +13,11 @@ export default defineConfig({
     expect: { poll: { timeout: 20_000 } },
     reporters: ['default'],
     projects: [
+      { extends: true, test: { name: 'wide', include: ['test/wide/**/*.test.ts'] } },
       {
         extends: true,
-        test: { name: 'wide', include: ['test/wide/**/*.test.ts'], exclude: seeds },
+        test: { name: 'soak', include: ['test/soak/**/*.test.ts'], testTimeout: 4_500_000 },
       },
-      { extends: true, test: { name: 'seeds', include: seeds, testTimeout: 4_500_000 } },
     ],
   },
 });

@@ -216,11 +216,9 @@ function replayTranscripts({ parseTranscript, replay }: typeof Transcript): void
   }
 }
 
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- types the module at `path`
-function loader<Module>(
-  path: string,
-  run: (module: Module, seed: number) => unknown,
-): Harness['load'] {
+type ModuleRunner<Module> = (module: Module, seed: number) => unknown;
+
+function loader<Module>(path: string, run: ModuleRunner<Module>): Harness['load'] {
   return async (mutant) => {
     const module = await importMutant<Module>(mutant, path);
     return (seed) => run(module, seed);

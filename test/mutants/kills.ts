@@ -53,8 +53,7 @@ function summarize(error: unknown): string {
 }
 
 export function readKills(): Kills {
-  // oxlint-disable-next-line typescript/no-unsafe-return -- mutants.test.ts checks the file
-  return JSON.parse(readFileSync(path, 'utf8'));
+  return JSON.parse(readFileSync(path, 'utf8')) as Kills;
 }
 
 /** Replaces the recorded seeds of a mutant. */

@@ -62,6 +62,5 @@ export async function importMutant<Module>(
   const key = `${name} ${module}`;
   const path = bundles.get(key) ?? (await bundleMutant(name, module));
   bundles.set(key, path);
-  // oxlint-disable-next-line typescript/no-unsafe-return -- the bundle has the module's exports
-  return import(pathToFileURL(path).href);
+  return (await import(pathToFileURL(path).href)) as Module;
 }
