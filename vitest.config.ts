@@ -1,47 +1,45 @@
 import { defineConfig } from 'vitest/config';
 
-/** Tests that need their modules fresh, since they replace a package. */
+/** Tests that mock a package, and so need module isolation. */
 const alone = [
-  'test/broker/log/compaction/missing-codec.test.ts',
+  'test/broker/storage/cleaner/missing-codec.test.ts',
   'test/client/consumer/unreadable-batch.test.ts',
-  'test/proto/rpc/grpc/moved-name.test.ts',
+  'test/proto/rpc/grpc/connector-dns.test.ts',
 ];
 
-/** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
+/** `npm run test:searches`: the longest CPU-bound tests, which `npm test` excludes. */
 const searches = [
-  'test/broker/group/group-shard.test.ts',
-  'test/broker/group/never-released.test.ts',
-  'test/broker/group/shard-bounds.test.ts',
-  'test/broker/log/compaction/exchange-crash.test.ts',
-  'test/broker/log/core/many-producers.test.ts',
-  'test/broker/log/flush-behind.test.ts',
-  'test/broker/log/log-walk.test.ts',
-  'test/broker/log/long-lived-logs.test.ts',
-  'test/broker/log/staying-awake.test.ts',
-  'test/broker/main/dashboard/group-pages.test.ts',
-  'test/broker/replication/many-partitions.test.ts',
-  'test/broker/services/large-group.test.ts',
-  'test/broker/services/metadata-parts.test.ts',
-  'test/broker/services/waiting-writes.test.ts',
+  'test/broker/coordinator/group/group-shard.test.ts',
+  'test/broker/storage/segment/segment-swap-crashes.test.ts',
+  'test/broker/storage/core/producer-state-scale.test.ts',
+  'test/broker/storage/flush/background-flusher.test.ts',
+  'test/broker/storage/randomized/randomized-log.test.ts',
+  'test/broker/storage/log/partition-log-longevity.test.ts',
+  'test/broker/storage/log/checkpointer-scale.test.ts',
+  'test/broker/observability/console/group-pages.test.ts',
+  'test/broker/replication/replication-streams-scale.test.ts',
+  'test/broker/api/group/group-api-large.test.ts',
+  'test/broker/api/metadata/metadata-update.test.ts',
+  'test/broker/api/produce/pending-writes.test.ts',
   'test/client/admin/core/spread-plan.test.ts',
-  'test/controller/cluster/properties.test.ts',
+  'test/controller/state/core/properties.test.ts',
   'test/exhaustive/*.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/proto/codegen/bad-input.test.ts',
-  'test/proto/wire/compression.test.ts',
-  'test/proto/wire/open-batch.test.ts',
-  'test/scenario/raft/walk.test.ts',
-  'test/scenario/replication/walk.test.ts',
-  'test/sim/cluster/*.test.ts',
-  'test/sim/replay.test.ts',
-  'test/sim/seeds-low.test.ts',
+  'test/proto/records/compression.test.ts',
+  'test/proto/records/open-batch.test.ts',
+  'test/scenario/raft/randomized.test.ts',
+  'test/scenario/replication/randomized.test.ts',
+  'test/sim/cluster/simulate.test.ts',
+  'test/sim/quorum/simulate.test.ts',
+  'test/sim/scenarios/*.test.ts',
 ];
 
-/** Everything that takes seconds. The rest is in vitest.wide.config.ts. */
+/** The fast tests. Slower ones use vitest.wide.config.ts. */
 export default defineConfig({
   test: {
     pool: 'forks',
-    // Most files wait for processes and timers as much as they compute: two at once, whatever the machine.
+    // Most files spend half their time waiting for processes and timers, so run two on any machine.
     maxWorkers: 2,
     testTimeout: 60_000,
     hookTimeout: 60_000,
@@ -53,8 +51,15 @@ export default defineConfig({
         test: {
           name: 'tests',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone, ...searches],
-          // Modules keep no state that matters here, and to load them anew for each file took half of the time.
+          exclude: [
+            'test/wide/**',
+            'test/soak/**',
+            'test/browser/**',
+            'test/disks/**',
+            ...alone,
+            ...searches,
+          ],
+          // Modules hold no relevant state, and reloading them for each file doubles the run time.
           isolate: false,
         },
       },

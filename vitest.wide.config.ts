@@ -1,9 +1,9 @@
 import { defineConfig } from 'vitest/config';
 
-/** They compute in processes of the lowest priority, so `.ci/run` has them beside the others: there they take long. */
-const seeds = ['test/wide/sim-clusters.test.ts', 'test/wide/sim-seeds.test.ts'];
-
-/** Tests with real processes and many rounds: minutes, not seconds. One file at a time: a cluster keeps two cores busy. */
+/**
+ * Slow tests with real processes or many iterations. Files run serially, because one cluster keeps
+ * two cores busy.
+ */
 export default defineConfig({
   test: {
     pool: 'forks',
@@ -13,11 +13,11 @@ export default defineConfig({
     expect: { poll: { timeout: 20_000 } },
     reporters: ['default'],
     projects: [
+      { extends: true, test: { name: 'wide', include: ['test/wide/**/*.test.ts'] } },
       {
         extends: true,
-        test: { name: 'wide', include: ['test/wide/**/*.test.ts'], exclude: seeds },
+        test: { name: 'soak', include: ['test/soak/**/*.test.ts'], testTimeout: 4_500_000 },
       },
-      { extends: true, test: { name: 'seeds', include: seeds, testTimeout: 4_500_000 } },
     ],
   },
 });

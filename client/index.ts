@@ -1,21 +1,38 @@
-/** The public surface of the package: everything that a user of Highwater imports. */
+/**
+ * The public API of the `highwater` package. Start with {@link connect}.
+ * @module highwater
+ */
 
 export type { Acks } from '../proto/model/acks.ts';
-export { type ErrorCode, type ErrorOutcome, HighwaterError } from '../proto/model/errors.ts';
-export type { CompressionName } from '../proto/wire/compression-id.ts';
-export type { RecordHeader } from '../proto/wire/record-cursor.ts';
+export {
+  type ErrorCode,
+  type ErrorOutcome,
+  HighwaterError,
+  type HighwaterErrorOptions,
+} from '../proto/model/errors.ts';
+export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
+export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
+export type { BatchHeader } from '../proto/records/batch-header.ts';
+export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
+export type { RecordCursor, RecordHeader } from '../proto/records/record-cursor.ts';
+export type {
+  HeaderInput,
+  HeaderPair,
+  RecordBytes,
+  RecordHeaders,
+} from '../proto/records/record-writer.ts';
+export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
+export type { BlockedReplica, HeldLeadership } from './admin/blockers.ts';
 export type {
+  AddVoterOptions,
   BrokerInfo,
   ClusterInfo,
-  DrainProgress,
   ElectionInfo,
   ElectOptions,
   LossPreviewInfo,
-  PartitionRef,
   ReassignOptions,
-  RemovalProgress,
   VoterInfo,
 } from './admin/cluster-admin.ts';
 export type { ClusterEvent, EventsOptions } from './admin/cluster-events.ts';
@@ -25,12 +42,17 @@ export type {
   GroupInfo,
   GroupMemberInfo,
   GroupPartitionInfo,
+  GroupReset,
+  GroupResetStep,
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
-export type { GroupReset, GroupResetStep } from './admin/group-reset.ts';
-export type { HeldLeadership, KeptReplica } from './admin/held-up.ts';
-export type { LeavingProgress } from './admin/leaving.ts';
-export type { ReassignmentInfo } from './admin/reassignments.ts';
+export type {
+  DrainProgress,
+  LeavingProgress,
+  PartitionRef,
+  ReassignmentInfo,
+  RemovalProgress,
+} from './admin/reassignments.ts';
 export type {
   ListOptions,
   PartitionInfo,
@@ -49,19 +71,20 @@ export type {
   ConsumerOptions,
   TopicPartition,
 } from './consumer/consumer-options.ts';
-export type { DeadLetterOptions } from './consumer/dead-letter.ts';
-export type { RecordHandler, RunOptions } from './consumer/run-handlers.ts';
-export type { BarrierResult } from './producer/barrier.ts';
+export type { DeadLetterOptions, RecordHandler, RunOptions } from './consumer/handler-runner.ts';
+export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
+export type {
+  BarrierResult,
+  StoredLevel,
+  StoredLimits,
+  WantedLevel,
+} from './producer/durability.ts';
 export type { Producer } from './producer/producer.ts';
-export type { ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
+export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
+export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/producer-record.ts';
 export type { Receipt } from './producer/receipt.ts';
-export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/record.ts';
-export type { SentBatch, WrittenRange } from './producer/send-group.ts';
-export type { StoredLevel, StoredLimits, WantedLevel } from './producer/stored-level.ts';
-export type { Partitioner } from './producer/written-topic.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
-export type { ReaderOptions } from './reader/reader-options.ts';
-export type { ReadEnd, ReadStart } from './reader/start-offsets.ts';
-export { Session } from './session/session.ts';
+export type { ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
+export { Session } from './session.ts';

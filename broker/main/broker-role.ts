@@ -1,39 +1,32 @@
-/**
- * The broker role of a node: registers, follows the metadata, hosts replicas and serves clients. Made
- * of parts that know nothing of each other; this file only joins them, in the order in which they may
- * begin.
- */
+/** Wires up the broker role: cluster membership, replication and the client services. */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
-import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
-import type { RpcServer } from '../../proto/ports/rpc.ts';
-import type { Authorizer } from '../access/authorizer.ts';
-import type { GroupCoordinator } from '../group/group-coordinator.ts';
-import type { DataDirectory } from '../log/data-directory.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import type { ClusterTime } from '../membership/cluster-time.ts';
-import { ControllerLinks } from '../membership/controller-links.ts';
-import { FollowedVoters, ownFirst, withVoters } from '../membership/followed-voters.ts';
-import { MembershipDriver } from '../membership/membership-driver.ts';
-import { superseded } from '../membership/membership-log.ts';
-import { type ImageChange, MetadataFollower } from '../membership/metadata-follower.ts';
-import { Traffic } from '../metrics/traffic.ts';
-import { PartitionTable } from '../partitions/partition-table.ts';
-import { ControllerConversation } from '../replication/controller-conversation.ts';
-import { moveRules } from '../replication/move-pace.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import type { BrokerEpoch } from '../../proto/model/offset.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { createBrokerApi } from '../api/broker-api.ts';
+import { hostedPartitions } from '../api/hosted-partitions.ts';
+import { ClusterMember } from '../cluster/cluster-member.ts';
+import type { ClusterTime } from '../cluster/cluster-time.ts';
+import { ControllerClient } from '../cluster/controller-client.ts';
+import { MetadataCache } from '../cluster/metadata-cache.ts';
+import type { AdvertisedAddresses } from '../cluster/registration.ts';
+import {
+  createGroupCoordinator,
+  type GroupCoordinator,
+} from '../coordinator/group/group-coordinator.ts';
+import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
+import { TrafficStats } from '../observability/metrics/traffic.ts';
+import { ControllerChannel } from '../replication/controller-channel.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { ReplicationStreams } from '../replication/replication-streams.ts';
-import { type BrokerMemory, readBrokerMemory, writeBrokerMemory } from './broker-state.ts';
-import { CatchingUp } from './catching-up.ts';
-import { serveClients } from './client-services.ts';
-import { ImageSource } from './image-source.ts';
-import { tellFenced, tellLease } from './incident-log.ts';
+import { ReplicaManager } from '../replication/replica-manager.ts';
+import { ReplicaRuntime } from '../replication/replica-runtime.ts';
+import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
+import type { Authorizer } from '../security/authorizer.ts';
+import type { DataDirectory } from '../storage/data-directory.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 import type { Machine } from './machine.ts';
-import { OwnRegistration } from './own-registration.ts';
-import { registrationOf, type ToldAddresses } from './registration.ts';
-import { ReplicaSurroundings } from './replica-surroundings.ts';
 
 export interface BrokerRoleOptions {
   readonly machine: Machine;
@@ -46,255 +39,176 @@ export interface BrokerRoleOptions {
   readonly endpoint: LinkEndpoint;
   readonly controllers: readonly PeerAddress[];
   readonly authorizer: Authorizer;
-  /** As the log of the controller in this process names them; undefined where there is none. */
+  /** The voter set stored by this node's own controller. Undefined on a broker-only node. */
   readonly voters: readonly PeerAddress[] | undefined;
   readonly rack: string;
   readonly sessionMs: number;
   readonly heartbeatMs: number;
-  readonly moveBytesPerSecond: number;
+  readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
   onFailure(error: unknown): void;
 }
 
 export class BrokerRole {
   readonly #options: BrokerRoleOptions;
-  readonly #links: ControllerLinks;
-  readonly #membership: MembershipDriver;
-  /** Known once the node listens. */
-  #told: ToldAddresses = { clients: { host: '', port: 0 }, peers: { host: '', port: 0 } };
-  readonly #metadata: MetadataFollower;
-  readonly #streams: ReplicationStreams;
-  readonly #conversation: ControllerConversation;
-  readonly #surroundings: ReplicaSurroundings;
-  readonly source: ImageSource;
-  /** What clients have sent and read. */
-  readonly traffic = new Traffic();
-  #memory: BrokerMemory;
-  table: PartitionTable | undefined;
+  readonly #cluster: ClusterMember;
+  readonly #controllerChannel: ControllerChannel;
+  readonly #runtime: ReplicaRuntime;
+  readonly metadata: MetadataCache;
+  readonly traffic = new TrafficStats();
+  #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
-  readonly #registration: OwnRegistration;
-  readonly #voters: FollowedVoters;
-  /** From when replicas are being opened. */
-  #catchingUp: CatchingUp | undefined;
-  #isReady = false;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
-    const { machine, endpoint, nodeId, storageId, voters, controllers } = options;
-    const { clock, logger } = machine;
-    this.#memory = readBrokerMemory(options.logs);
-    this.#registration = new OwnRegistration(nodeId, logger);
-    const known = withVoters(controllers, voters ?? []);
-    this.#links = new ControllerLinks({
-      endpoint,
-      controllers: known,
-      clock,
-      logger,
-      onDown: (node) => this.#membership.linkDown(node),
-      onActive: (node, term) => this.#membership.becameActive(node, term),
-    });
-    this.#membership = this.#createMembership();
-    this.#metadata = new MetadataFollower({
-      endpoint,
-      controllers: ownFirst(known, nodeId),
-      clock,
-      logger,
-      onImage: (image, by) => this.#onImage(image, by),
-      onUnreadable: (reason) =>
-        options.onFailure(new HighwaterError('UNSUPPORTED_VERSION', reason)),
-    });
-    this.#voters = new FollowedVoters({
-      self: { nodeId, storageId, isController: voters !== undefined },
-      logger,
-      controllers: known,
-      links: this.#links,
-      metadata: this.#metadata,
-      membership: this.#membership,
-    });
-    this.source = new ImageSource(() => this.#metadata.image, this.#membership);
-    this.#conversation = new ControllerConversation({
+    const { machine, endpoint, nodeId } = options;
+    const { clock, logger, bootId } = machine;
+    this.#cluster = new ClusterMember(
+      { ...options, clock, logger, bootId },
+      {
+        onImage: (image, change) => this.metadata.remember(image, change),
+        openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
+        updateReplicas: (image) => this.#replicaManager?.apply(image),
+        onLease: (isHeld) => this.#replicaManager?.leaseChanged(isHeld),
+        onActiveController: () => this.#controllerChannel.activeChanged(),
+        onChange: () => this.metadata.notify(),
+      },
+    );
+    const { links, membership } = this.#cluster;
+    this.metadata = new MetadataCache(() => this.image, membership);
+    this.#controllerChannel = new ControllerChannel({
       nodeId,
-      links: this.#links,
+      links,
       clock,
-      activeController: () => this.#membership.activeController,
-      brokerEpoch: () => this.#membership.brokerEpoch,
+      activeController: () => membership.activeController,
+      brokerEpoch: () => membership.brokerEpoch,
     });
-    this.#streams = new ReplicationStreams({
+    const streams = new ReplicationStreams({
       endpoint,
       clock,
       logger,
-      lookup: (topicId, partition) => this.table?.find(topicId, partition),
-      addressOf: (node) => this.source.peerAddressOf(node),
-      moves: moveRules(options.moveBytesPerSecond, () => this.#metadata.image),
+      lookup: (topicId, partition) => this.#replicaManager?.find(topicId, partition),
+      addressOf: (node) => this.metadata.peerAddressOf(node),
+      reassignments: reassignmentPolicy(options.reassignmentBytesPerSecond, () => this.image),
     });
-    this.#surroundings = new ReplicaSurroundings({
+    this.#runtime = new ReplicaRuntime({
       clock,
       logger,
-      streams: this.#streams,
-      conversation: this.#conversation,
-      nameOf: (topicId) => this.image.topics.get(topicId)?.name,
-      judgeLease: () => this.#membership.judgeLease(),
+      streams,
+      controller: this.#controllerChannel,
+      topicName: (topicId) => this.image.topics.get(topicId)?.name,
+      checkLease: () => membership.checkLease(),
       onFailure: (error) => options.onFailure(error),
     });
   }
 
   get image(): MetadataImage {
-    return this.#metadata.image;
+    return this.#cluster.image;
   }
 
-  /** The replicas hosted here. */
+  /** Undefined until the broker has registered and caught up with the metadata. */
+  get replicaManager(): ReplicaManager | undefined {
+    return this.#replicaManager;
+  }
+
   replicas(): Iterable<PartitionDriver> {
-    return this.table?.drivers() ?? [];
+    return this.#replicaManager?.replicas() ?? [];
   }
 
-  /** Registers every public service. */
+  /** Builds the broker API and registers its gRPC services. */
   serve(server: RpcServer): void {
-    this.#groups = serveClients(server, {
-      ...this.#options,
-      source: this.source,
-      links: this.#links,
-      brokerEpoch: () => this.#membership.brokerEpoch,
-      table: () => this.table,
-      traffic: this.traffic,
+    const { nodeId, machine, directory, authorizer, time, offsetsRetentionMs } = this.#options;
+    const { clock, logger, random } = machine;
+    invariant(
+      directory.identity !== undefined,
+      'a broker must join a cluster before it serves requests',
+    );
+    const { metadata } = this;
+    const image = () => metadata.image;
+    const replicas = () => this.#replicaManager;
+    const controller = new ControllerClient({
+      nodeId,
+      clock,
+      random,
+      metadata,
+      links: this.#cluster.links,
+      brokerEpoch: () => this.brokerEpoch,
     });
+    this.#groups = createGroupCoordinator({
+      nodeId,
+      clock,
+      logger,
+      image,
+      replicas,
+      offsetsRetentionMs,
+      watchImage: (listener) => metadata.watch(listener),
+      createTopic: (topic) => controller.createInternalTopic(topic),
+      expiryTime: () => time.confirmed(),
+      busyBytes: machine.groupBusyBytes,
+    });
+    const api = createBrokerApi({
+      nodeId,
+      clock,
+      authorizer,
+      metadata,
+      controller,
+      traffic: this.traffic,
+      coordinator: this.#groups,
+      partitions: hostedPartitions(nodeId, image, replicas),
+      isDiskFull: () => replicas()?.maintenance.space.isOutOfSpace ?? false,
+    });
+    registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
   }
 
-  /** Begins to register and to follow; the server listens by now. */
-  start(told: ToldAddresses): void {
-    this.#told = told;
-    this.#metadata.start();
-    this.#membership.start();
+  /** Starts registration and metadata updates. Call it once the listeners are bound. */
+  start(addresses: AdvertisedAddresses): void {
+    this.#cluster.start(addresses);
   }
 
-  /** Why this broker is not ready; empty when it serves. */
+  /** Why the broker is not ready. Empty if it is. */
   readiness(): string[] {
-    if (this.#membership.brokerEpoch === undefined) return [this.#membership.waitingFor];
-    if (!this.#isReady) return ['the metadata up to the registration is not applied yet'];
-    if (this.#registration.fault !== undefined) return [this.#registration.fault];
-    if (this.#membership.isStopping) return ['stopping: what it leads moves away first'];
-    if (this.#membership.isFenced) return ['fenced: the controllers have not let it serve yet'];
-    // Not its lease: it goes on with reads and with writes at `all`, and a balancer that drops every broker at
-    // once would make an outage of a lost quorum.
-    return this.#catchingUp?.reasons() ?? [];
+    return this.#cluster.readiness();
   }
 
-  /** Without a lease it learns of no change: what it knows of the cluster stands still. */
+  /** Whether the broker holds its lease. Without it, the metadata may be stale. */
   get isInTouch(): boolean {
-    return this.#membership.isLeaseHeld;
+    return this.#cluster.membership.isLeaseHeld;
   }
 
-  /** Moves leaderships away first, then stops. Resolves to the epoch that it has stored, or is storing. */
+  /** Performs a controlled shutdown. Returns the broker epoch for the clean shutdown marker. */
   async stop(graceMs: number): Promise<BrokerEpoch | undefined> {
-    await this.#membership.stop(graceMs);
+    await this.#cluster.membership.stop(graceMs);
     this.close();
-    await this.table?.settled();
-    return this.#membership.grantedEpoch;
+    await this.#replicaManager?.settled();
+    return this.#cluster.membership.grantedEpoch;
   }
 
-  /** Ends at once, without a word to anybody. */
+  /** Stops immediately, without notifying the controller. */
   close(): void {
     this.#groups?.close();
-    this.table?.stop();
-    this.#surroundings.close();
-    this.#metadata.close();
-    this.source.end();
-    this.#membership.close();
-    this.#links.close();
+    this.#replicaManager?.stop();
+    this.#runtime.close();
+    this.metadata.close();
+    this.#cluster.close();
   }
 
   get brokerEpoch(): BrokerEpoch | undefined {
-    return this.#membership.brokerEpoch;
+    return this.#cluster.membership.brokerEpoch;
   }
 
-  #createMembership(): MembershipDriver {
-    const { machine, nodeId, time } = this.#options;
-    const { clock, logger, bootId } = machine;
-    return new MembershipDriver({
-      ...this.#options,
-      links: this.#links,
-      clock,
-      logger,
-      registration: () => registrationOf(this.#options, this.#memory, this.#told),
-      // What is not applied to the replicas yet is not applied.
-      appliedRevision: () => (this.#isReady ? this.#metadata.image.revision : revision(0)),
-      storageStamp: () => this.#memory.stamp,
-      disk: this.#options.logs,
-      listener: {
-        onGranted: (brokerEpoch) => this.#remember({ ...this.#memory, brokerEpoch, bootId }),
-        onRegistered: (brokerEpoch, revision) => {
-          this.#registration.made(brokerEpoch, revision);
-          this.#maybeStart(this.#metadata.image);
-        },
-        onActiveMissed: () => this.#metadata.activeMissed(),
-        onLease: (isHeld) => this.#onLease(isHeld),
-        onFenced: (isFenced) => tellFenced(logger, isFenced, this.#membership.isStopping),
-        onActiveController: () => {
-          this.source.changed();
-          this.#conversation.activeChanged();
-          this.#voters.activeChanged();
-        },
-        onCommitted: (committed) => this.#metadata.committed(committed),
-        onTime: (told) => time.heard(told),
-        onStorageStamp: (stamp) => {
-          if (stamp > this.#memory.stamp)
-            this.#remember({ ...this.#memory, stamp }).catch((error: unknown) =>
-              this.#options.onFailure(error),
-            );
-        },
-        onSuperseded: () => this.#options.onFailure(superseded(nodeId)),
-      },
-    });
-  }
-
-  /** What is told to the controllers is durable first. */
-  async #remember(memory: BrokerMemory): Promise<void> {
-    await writeBrokerMemory(this.#options.logs, memory);
-    this.#memory = memory;
-  }
-
-  #onImage(image: MetadataImage, by: ImageChange): void {
-    this.source.took(image, by);
-    this.#registration.follow(image);
-    this.#voters.follow(image);
-    this.#catchingUp?.follow(image);
-    if (this.#isReady) this.table?.apply(image);
-    else this.#maybeStart(image);
-    this.#membership.applied(image.revision);
-    this.source.changed();
-  }
-
-  /** Nothing is replicated before the metadata up to the registration is applied (rule B3.12). */
-  #maybeStart(image: MetadataImage): void {
-    const brokerEpoch = this.#membership.brokerEpoch;
-    if (this.table !== undefined || brokerEpoch === undefined || !this.#registration.isIn(image))
-      return;
+  #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
     const { nodeId, logs, machine } = this.#options;
-    this.#catchingUp = new CatchingUp(nodeId, image);
-    const table = new PartitionTable({
+    this.#replicaManager = new ReplicaManager({
       nodeId,
       brokerEpoch,
       logs,
-      node: this.#surroundings,
+      node: this.#runtime,
       logger: machine.logger,
-      rules: machine.rules?.replica,
-      toldAtOnce: machine.partitionsAtOnce,
-      isLeaseHeld: () => this.#membership.isLeaseHeld,
+      refreshBatchSize: machine.partitionsAtOnce,
+      isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
     });
-    this.table = table;
-    table.start(image).then(
-      () => {
-        this.#isReady = true;
-        table.apply(this.#metadata.image);
-        this.#membership.hurry();
-      },
-      (error: unknown) => this.#options.onFailure(error),
-    );
-    this.source.begin();
-  }
-
-  #onLease(isHeld: boolean): void {
-    tellLease(this.#options.machine.logger, isHeld);
-    this.table?.leaseChanged(isHeld);
-    this.source.changed();
+    const opened = this.#replicaManager.start(image);
+    this.metadata.publish();
+    return opened;
   }
 }

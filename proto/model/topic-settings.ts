@@ -1,160 +1,182 @@
 /**
- * Settings of a topic. Names and meanings are Kafka's where Kafka has them. Values travel and are kept
- * as texts; `readTopicSettings` is the one place that gives them types.
+ * Topic settings, with Kafka's names and meanings where Kafka has an equivalent. Values are sent
+ * and stored as strings; `readTopicSettings` is the only place that parses them.
  */
 import type { FlushMode } from './acks.ts';
 import { limits } from './limits.ts';
-import { refusalOf, type SettingRefusal, type SettingRow, unknownSetting } from './setting.ts';
+import {
+  type SettingDefinition,
+  type SettingError,
+  unknownSetting,
+  validateSetting,
+} from './setting.ts';
 
 const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
-const forever = Number.MAX_SAFE_INTEGER;
+const unlimited = Number.MAX_SAFE_INTEGER;
 
-function duration(name: string, min: number, value: number, meaning: string): SettingRow {
+function duration(
+  name: string,
+  min: number,
+  value: number,
+  description: string,
+): SettingDefinition {
   return {
     name,
-    form: { kind: 'integer', min, max: forever, unit: 'ms' },
+    type: { kind: 'integer', min, max: unlimited, unit: 'ms' },
     default: String(value),
-    meaning,
+    description: description,
   };
 }
 
-export const topicSettings: readonly SettingRow[] = [
-  duration('retention.ms', -1, 7 * dayMs, 'Records older than this may be deleted; -1 keeps them.'),
+export const topicSettings: readonly SettingDefinition[] = [
+  duration(
+    'retention.ms',
+    -1,
+    7 * dayMs,
+    'Records older than this may be deleted. -1 means no time limit.',
+  ),
   {
     name: 'retention.bytes',
-    form: { kind: 'integer', min: -1, max: forever, unit: 'bytes' },
+    type: { kind: 'integer', min: -1, max: unlimited, unit: 'bytes' },
     default: '-1',
-    meaning: 'The oldest records beyond this size of a partition may be deleted; -1 keeps them.',
+    description:
+      'Partition size above which the oldest records may be deleted. -1 means no size limit.',
   },
   {
     name: 'segment.bytes',
-    form: { kind: 'integer', min: 4096, max: 2_147_483_647, unit: 'bytes' },
+    type: { kind: 'integer', min: 4096, max: 2_147_483_647, unit: 'bytes' },
     default: String(128 * MiB),
-    meaning: 'Size at which a segment file is sealed and the next one begun.',
+    description: 'Size at which the log rolls to a new segment.',
   },
-  duration('segment.ms', 1000, 7 * dayMs, 'Age at which a segment file is sealed.'),
+  duration('segment.ms', 1000, 7 * dayMs, 'Age at which the log rolls to a new segment.'),
   {
     name: 'max.message.bytes',
-    form: { kind: 'integer', min: 1024, max: limits.batchBytesMax, unit: 'bytes' },
+    type: { kind: 'integer', min: 1024, max: limits.maxBatchBytes, unit: 'bytes' },
     default: String(MiB),
-    meaning: 'Largest record batch, as it was sent.',
+    description: 'Maximum size of a record batch, after compression.',
   },
   {
     name: 'flush',
-    form: { kind: 'choice', values: ['ack', 'os'] },
+    type: { kind: 'choice', values: ['ack', 'os'] },
     default: 'ack',
-    meaning:
-      'When bytes count as stored: after fdatasync (ack), or in the page cache (os), where a power loss counts as lost storage.',
+    description:
+      "When a write counts as stored: after fdatasync (ack), or once it is in the page cache (os). With os, a power loss is treated as loss of the replica's storage.",
   },
   {
     name: 'min.insync.replicas',
-    form: { kind: 'integer', min: 1, max: limits.replicationFactorMax, unit: 'count' },
+    type: { kind: 'integer', min: 1, max: limits.maxReplicationFactor, unit: 'count' },
     default: '2',
-    meaning:
-      'Members that the in-sync set must have for acks=all; at most the replication factor, and 1 by default where there is one replica.',
+    description:
+      'Minimum ISR size for acks=all writes. Cannot exceed the replication factor; the default is 1 for topics with a single replica.',
   },
   {
     name: 'semi.sync.replicas',
-    form: { kind: 'text', pattern: /^(majority|\d{1,2})$/, expected: 'majority, or 0 to 32' },
+    type: { kind: 'text', pattern: /^(majority|\d{1,2})$/, expected: 'majority, or 0 to 32' },
     default: 'majority',
-    meaning:
-      'k: replicas that have stored a record before acks=semi-sync is answered; 0 refuses the level.',
+    description:
+      'Number of replicas that must store an acks=semi-sync write before it is acknowledged. 0 rejects such writes.',
   },
   {
     name: 'semi.sync.timeout.ms',
-    form: { kind: 'integer', min: 1, max: 3_600_000, unit: 'ms' },
+    type: { kind: 'integer', min: 1, max: 3_600_000, unit: 'ms' },
     default: '10000',
-    meaning: 'How long acks=semi-sync waits for k replicas.',
+    description: 'How long an acks=semi-sync write waits for semi.sync.replicas.',
   },
   {
     name: 'semi.sync.on.timeout',
-    form: { kind: 'choice', values: ['fail', 'degrade'] },
+    type: { kind: 'choice', values: ['fail', 'degrade'] },
     default: 'fail',
-    meaning: 'What happens then: the write fails, or is acknowledged as leader and says so.',
+    description:
+      'What happens after semi.sync.timeout.ms: the write fails (fail), or is acknowledged at acks=leader and reported as such (degrade).',
   },
   {
     name: 'replica.lag.time.max.ms',
-    form: { kind: 'integer', min: 100, max: 3_600_000, unit: 'ms' },
+    type: { kind: 'integer', min: 100, max: 3_600_000, unit: 'ms' },
     default: '5000',
-    meaning: 'A follower further behind than this leaves the in-sync set.',
+    description: 'A follower that lags for longer than this is removed from the ISR.',
   },
   {
     name: 'unclean.recovery',
-    form: { kind: 'choice', values: ['wait', 'longest'] },
+    type: { kind: 'choice', values: ['wait', 'longest'] },
     default: 'wait',
-    meaning:
-      'When only replicas with suspect storage are left: wait for another, or go on with the longest and say what may be missing.',
+    description:
+      'What to do when only suspect replicas (which may have lost data) are left: wait for another replica (wait), or elect the longest log and report the possible loss (longest).',
   },
   {
     name: 'cleanup.policy',
-    form: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
+    type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
     default: 'delete',
-    meaning:
-      'Whether old records are deleted by retention, or only the newest of each key is kept, or both.',
+    description:
+      'Delete old records by retention (delete), keep the latest record of each key (compact), or both.',
   },
   duration(
     'delete.retention.ms',
     0,
     dayMs,
-    'How long compaction keeps the mark of a deleted key, which is a record without a value.',
+    'How long compaction retains tombstones (records without a value).',
   ),
   duration('min.compaction.lag.ms', 0, 0, 'Records younger than this are not compacted.'),
   {
     name: 'min.cleanable.dirty.ratio',
-    form: { kind: 'text', pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/, expected: '0 to 1' },
+    type: { kind: 'text', pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/, expected: '0 to 1' },
     default: '0.5',
-    meaning: 'Share of bytes not compacted yet from which on a log is compacted.',
+    description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
 ];
 
-/** The settings of one topic with their types. What depends on its replicas is resolved below. */
+/** The parsed settings of one topic. */
 export interface TopicSettings {
-  /** Undefined: no limit. */
+  /** Undefined means no limit. */
   readonly retentionMs: number | undefined;
-  /** Undefined: no limit. */
+  /** Undefined means no limit. */
   readonly retentionBytes: number | undefined;
   readonly segmentBytes: number;
   readonly segmentMs: number;
   readonly maxMessageBytes: number;
   readonly flush: FlushMode;
-  /** Undefined: not set; see `minInsyncReplicasOf`. */
+  /** Undefined if not set. Use `effectiveMinIsr` for the value that applies to a partition. */
   readonly minInsyncReplicas: number | undefined;
-  /** See `semiSyncReplicasOf`. */
+  /** Use `effectiveSemiSyncReplicas` for the value that applies to a partition. */
   readonly semiSyncReplicas: number | 'majority';
   readonly semiSyncTimeoutMs: number;
   readonly semiSyncOnTimeout: 'fail' | 'degrade';
-  readonly lagTimeMaxMs: number;
+  readonly maxLagTimeMs: number;
   readonly uncleanRecovery: 'wait' | 'longest';
-  /** Of each key only the newest record is kept. */
+  /** `cleanup.policy` includes `compact`. */
   readonly compacts: boolean;
-  /** Retention by time and bytes applies. */
+  /** `cleanup.policy` includes `delete`, so time and size retention apply. */
   readonly deletes: boolean;
-  readonly dirtyRatioMin: number;
+  readonly minDirtyRatio: number;
   readonly deleteRetentionMs: number;
   readonly minCompactionLagMs: number;
 }
 
-const byName = new Map(topicSettings.map((row) => [row.name, row]));
-const names = topicSettings.map((row) => row.name);
+const byName = new Map(topicSettings.map((setting) => [setting.name, setting]));
+const names = topicSettings.map((setting) => setting.name);
 
-/** Checks one setting by its row alone; undefined means that it is accepted. */
-export function refusedTopicSetting(name: string, value: string): SettingRefusal | undefined {
-  const row = byName.get(name);
-  return row === undefined ? unknownSetting(name, value, names) : refusalOf(row, value);
+/** Validates one setting in isolation from the others. Returns undefined if it is valid. */
+export function validateTopicSetting(name: string, value: string): SettingError | undefined {
+  const setting = byName.get(name);
+  return setting === undefined
+    ? unknownSetting(name, value, names)
+    : validateSetting(setting, value);
 }
 
-/** Types for the texts. A name or value that this version does not accept leaves the default. */
+/** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
 export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSettings {
   const text = (name: string): string => {
-    const row = byName.get(name);
-    const given = config.get(name);
-    const isGood = row !== undefined && given !== undefined && refusalOf(row, given) === undefined;
-    return isGood ? given : (row?.default ?? '');
+    const setting = byName.get(name);
+    const configured = config.get(name);
+    const isValid =
+      setting !== undefined &&
+      configured !== undefined &&
+      validateSetting(setting, configured) === undefined;
+    return isValid ? configured : (setting?.default ?? '');
   };
   const number = (name: string): number => Number(text(name));
   const limit = (name: string): number | undefined => (number(name) < 0 ? undefined : number(name));
-  const k = text('semi.sync.replicas');
+  const semiSync = text('semi.sync.replicas');
   return {
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
@@ -165,26 +187,26 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     minInsyncReplicas: config.has('min.insync.replicas')
       ? number('min.insync.replicas')
       : undefined,
-    semiSyncReplicas: k === 'majority' ? k : Number(k),
+    semiSyncReplicas: semiSync === 'majority' ? semiSync : Number(semiSync),
     semiSyncTimeoutMs: number('semi.sync.timeout.ms'),
     semiSyncOnTimeout: text('semi.sync.on.timeout') === 'degrade' ? 'degrade' : 'fail',
-    lagTimeMaxMs: number('replica.lag.time.max.ms'),
+    maxLagTimeMs: number('replica.lag.time.max.ms'),
     uncleanRecovery: text('unclean.recovery') === 'longest' ? 'longest' : 'wait',
     compacts: text('cleanup.policy').includes('compact'),
     deletes: text('cleanup.policy').includes('delete'),
-    dirtyRatioMin: number('min.cleanable.dirty.ratio'),
+    minDirtyRatio: number('min.cleanable.dirty.ratio'),
     deleteRetentionMs: number('delete.retention.ms'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
   };
 }
 
-/** The minimum for a partition of so many replicas: never more than there are (rule B3.19). */
-export function minInsyncReplicasOf(settings: TopicSettings, replicas: number): number {
+/** The min ISR of a partition, capped at its replica count (rule B3.19). */
+export function effectiveMinIsr(settings: TopicSettings, replicas: number): number {
   return Math.min(settings.minInsyncReplicas ?? 2, replicas);
 }
 
-/** k for a partition of so many replicas. */
-export function semiSyncReplicasOf(settings: TopicSettings, replicas: number): number {
+/** How many of a partition's replicas must store an `acks=semi-sync` write. */
+export function effectiveSemiSyncReplicas(settings: TopicSettings, replicas: number): number {
   const { semiSyncReplicas } = settings;
   return semiSyncReplicas === 'majority'
     ? Math.floor(replicas / 2) + 1

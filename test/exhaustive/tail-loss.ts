@@ -1,15 +1,15 @@
 /**
- * Exhaustive search of elections after crashes in which replicas silently lose the end of their log.
+ * Exhaustive search of elections after crashes in which replicas silently lose the end of their
+ * log.
  *
- * Replication is reduced to atomic steps so that the search can finish several epochs. The partition
- * state changes and the election are the controller's own code.
+ * Replication is reduced to atomic steps so that the search can finish several epochs. The
+ * partition state changes and the election are the controller's own code.
  */
 
-import { decideRound, type RoundRules } from '../../controller/cluster/core/election-round.ts';
-import { electedState } from '../../controller/cluster/core/elections.ts';
-import { type LogTrust, releasePartitions } from '../../controller/cluster/core/fencing.ts';
-import { stepped, union, withIsr, without } from '../../controller/cluster/core/partition-step.ts';
-import type { ClusterRules } from '../../controller/cluster/core/rules.ts';
+import { type LogTrust, releasePartitions } from '../../controller/state/core/brokers/fencing.ts';
+import { evaluateElection } from '../../controller/state/core/elections/election.ts';
+import { electedState } from '../../controller/state/core/elections/election-tracker.ts';
+import { nextState, union, withIsr, without } from '../../controller/state/core/partition-state.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
 import { type PartitionState, record } from '../../proto/metadata/records.ts';
 import { type NodeId, nodeId } from '../../proto/model/ids.ts';
@@ -25,8 +25,6 @@ export interface TailLossOptions {
   readonly maxEpoch: number;
   /** False models a recovery that does not compare the log with its verified end. */
   readonly checksVerifiedEnd?: boolean;
-  readonly roundRules?: RoundRules;
-  readonly clusterRules?: ClusterRules;
 }
 
 interface Replica {
@@ -53,8 +51,8 @@ export function searchTailLoss(options: TailLossOptions): { states: number; viol
   for (const [path, model] of queue) {
     const violation = search.check(model);
     if (violation !== undefined) return { states: seen.size, violation: `${violation}: ${path}` };
-    for (const [action, stepped] of search.steps(model)) {
-      const next = search.acknowledge(stepped);
+    for (const [action, nextState] of search.steps(model)) {
+      const next = search.acknowledge(nextState);
       const key = stateKey(next);
       if (seen.has(key)) continue;
       seen.add(key);
@@ -117,7 +115,7 @@ class TailLossModel {
     return { ...model, acknowledged: log.slice(0, end) };
   }
 
-  *steps(model: Model): Generator<Step> {
+  *steps(model: Model): Generator<Step, void> {
     const { leader, replicas, leaderEpoch } = model.partition;
     for (const node of replicas) {
       if (node !== leader || leaderEpoch < this.#options.maxEpoch)
@@ -131,7 +129,7 @@ class TailLossModel {
     }
   }
 
-  *#failures(model: Model, node: NodeId): Generator<Step> {
+  *#failures(model: Model, node: NodeId): Generator<Step, void> {
     const { copies, checksVerifiedEnd = true } = this.#options;
     yield [`fence ${node}`, this.#release(model, node, 'intact')];
     yield [`crash ${node}`, this.#release(model, node, 'unconfirmed')];
@@ -147,12 +145,12 @@ class TailLossModel {
     }
   }
 
-  *#replication(model: Model, leader: NodeId): Generator<Step> {
+  *#replication(model: Model, leader: NodeId): Generator<Step, void> {
     const { partition, acknowledged } = model;
     const { log, verifiedEnd: epochStart } = replicaOf(model, leader);
     const change = (sets: Partial<PartitionState>): Model => ({
       ...model,
-      partition: stepped(this.#topic, partition, sets),
+      partition: nextState(this.#topic, partition, sets),
     });
     if (log.length < this.#options.maxRecords)
       yield ['append', withReplica(model, leader, { log: log + partition.leaderEpoch })];
@@ -176,12 +174,7 @@ class TailLossModel {
 
   #release(model: Model, node: NodeId, trust: LogTrust): Model {
     const hosted = { topic: this.#topic, partition: model.partition };
-    const [released] = releasePartitions(
-      [hosted],
-      node,
-      () => trust,
-      this.#options.clusterRules,
-    ).records;
+    const [released] = releasePartitions([hosted], node, () => trust).records;
     const change = released?.body;
     const isStep = change?.kind === 'roundOpened' || change?.kind === 'partitionChanged';
     return isStep && change.value.state !== undefined
@@ -191,7 +184,7 @@ class TailLossModel {
 
   #elect(model: Model, responders: readonly NodeId[]): Model | undefined {
     const { partition } = model;
-    const answers = responders.map((node) => {
+    const reports = responders.map((node) => {
       const { log, verifiedEpoch } = replicaOf(model, node);
       return {
         nodeId: node,
@@ -201,10 +194,10 @@ class TailLossModel {
         isSuspect: false,
       };
     });
-    const verdict = decideRound(
+    const verdict = evaluateElection(
       {
         ...partition,
-        answers,
+        reports,
         minInsyncReplicas: this.#options.copies,
         reachable: [],
         decidableSinceMs: undefined,
@@ -214,7 +207,6 @@ class TailLossModel {
         uncleanRecovery: 'wait',
       },
       0,
-      this.#options.roundRules,
     );
     if (verdict.kind !== 'elected') return undefined;
     const verified = {
@@ -228,7 +220,9 @@ class TailLossModel {
   }
 }
 
-/** The log ends of the ISR, largest first. A member that has not verified the epoch counts as -1. */
+/**
+ * The log ends of the ISR, largest first. A member that has not verified the epoch counts as -1.
+ */
 function storedEnds(model: Model): number[] {
   return model.partition.isr
     .map((node) => replicaOf(model, node))

@@ -1,29 +1,26 @@
-/**
- * Goal: a full disk is a clean answer, nothing acknowledged is lost, and service resumes with space.
- * Method: a log on a tmpfs of one megabyte, filled until it refuses. Needs the right to mount one.
- */
+/** Fills a log on a 1 MiB tmpfs. Requires permission to mount one. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { DataDirectory } from '../../broker/log/data-directory.ts';
-import { indexTables } from '../../broker/log/index-store.ts';
-import { defaultLogConfig } from '../../broker/log/log-config.ts';
-import { LogDirectory } from '../../broker/log/log-directory.ts';
-import { logTables } from '../../broker/log/log-store.ts';
-import type { LogFailure, PartitionLog } from '../../broker/log/partition-log.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { MemoryKeyValueStorage } from '../../proto/ports/memory/memory-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
-import { nodeRandom } from '../../proto/ports/node/node-random.ts';
-import { batch } from '../broker/log/batches.ts';
-import { keyOf } from '../broker/log/log-world.ts';
+import { DataDirectory } from '../../broker/storage/data-directory.ts';
+import type { LogFailure, PartitionLog } from '../../broker/storage/log/partition-log.ts';
+import { defaultLogConfig } from '../../broker/storage/log-config.ts';
+import { LogDirectory } from '../../broker/storage/log-directory.ts';
+import { logTables } from '../../broker/storage/log-store.ts';
+import { indexTables } from '../../broker/storage/segment/index-store.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
+import { batch } from '../broker/storage/batches.ts';
+import { keyOf } from '../broker/storage/log-world.ts';
+import { MemoryKeyValueStorage } from '../support/runtime/memory-key-value.ts';
 
 const mountPoint = mkdtempSync(join(tmpdir(), 'highwater-full-disk-'));
 
-function mounted(): boolean {
+function tryMount(): boolean {
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', mountPoint], {
       stdio: 'ignore',
@@ -34,10 +31,10 @@ function mounted(): boolean {
   }
 }
 
-const canMount = mounted();
+const canMount = tryMount();
 const title = canMount
-  ? 'a real full disk'
-  : 'a real full disk (skipped: no right to mount a tmpfs)';
+  ? 'a log on a full disk'
+  : 'a log on a full disk (skipped: cannot mount a tmpfs)';
 
 beforeAll(() => {
   if (canMount) mkdirSync(`${mountPoint}/data`);
@@ -56,7 +53,7 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
     logger: silentLogger,
     meta: await opener.open('/meta', { durability: 'synced', tables: logTables }),
     index: await opener.open('/index', { durability: 'unsynced', tables: indexTables }),
-    // No reserve: the disk itself has to say that it is full.
+    // Disable the free space reserve, so that writes hit a real ENOSPC.
     limits: { reserveBytes: -1e9 },
     configOf: () => defaultLogConfig,
     onFatal: (caught) => {
@@ -65,10 +62,10 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
   });
 }
 
-/** Resolves when everything accepted is stored, or the log said that it failed. */
+/** Resolves when all appends are stored, or with the failure. */
 function settled(log: PartitionLog): Promise<LogFailure | undefined> {
   return new Promise((resolve) => {
-    log.listen({
+    log.setListener({
       onStored: (storedEnd) => {
         if (storedEnd === log.logEndOffset) resolve(undefined);
       },
@@ -78,20 +75,20 @@ function settled(log: PartitionLog): Promise<LogFailure | undefined> {
 }
 
 describe.skipIf(!canMount)(title, () => {
-  test('refuses, keeps what it acknowledged, and goes on when there is space', async () => {
+  test('a partition log on a full disk rejects appends with DISK_FULL until space is freed', async () => {
     const ballast = `${mountPoint}/ballast`;
     writeFileSync(ballast, Buffer.alloc(300_000));
     const data = await DataDirectory.open(nodeFileSystem(), `${mountPoint}/data`);
     const directory = await open(data);
     const [log] = await directory.create([keyOf(0)]);
-    if (log === undefined) throw new Error('one log is made');
+    if (log === undefined) throw new Error('the log was not created');
 
     let failure: LogFailure | undefined;
     let stored = 0;
     while (failure === undefined) {
       const done = settled(log);
       const added = batch({ baseOffset: log.logEndOffset, payload: 50_000, fill: 1 });
-      if (log.append([added]).kind === 'refused') break;
+      if (log.append([added]).kind === 'rejected') break;
       failure = await done;
       if (failure === undefined) stored = log.storedEnd;
     }

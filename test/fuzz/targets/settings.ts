@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import {
+  effectiveSemiSyncReplicas,
   readTopicSettings,
-  refusedTopicSetting,
-  semiSyncReplicasOf,
+  validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
-import type { FuzzTarget } from '../target.ts';
+import type { FuzzTarget } from '../runner.ts';
 
-/** Settings as text, of nodes and of topics: lines of name, a tab and value. */
+/** Node and topic settings. Input: one tab-separated name and value per line. */
 export const settingsTarget: FuzzTarget = {
   name: 'settings',
   async seeds() {
@@ -19,32 +19,38 @@ export const settingsTarget: FuzzTarget = {
     ].map((text) => Buffer.from(text));
   },
   check(input) {
-    const given = linesOf(input);
-    const read = readNodeSettings(given);
-    assert.ok('settings' in read || read.refusals.length > 0, 'a refusal says what is wrong');
+    const given = parseLines(input);
+    const read = parseNodeConfig(given);
+    assert.ok(
+      'config' in read || read.errors.length > 0,
+      'the config was rejected without an error',
+    );
     const topic = readTopicSettings(given);
     const numbers = Object.values(topic).filter((value) => typeof value === 'number');
     assert.ok(
       numbers.every((value) => Number.isSafeInteger(value) || (value > 0 && value < 1)),
-      'a number that was taken is exact, or a ratio',
+      'an accepted number is neither a safe integer nor a ratio',
     );
-    assert.ok(semiSyncReplicasOf(topic, 3) <= 3, 'no more replicas are asked for than there are');
+    assert.ok(
+      effectiveSemiSyncReplicas(topic, 3) <= 3,
+      'the semi-sync replica count exceeds the replication factor',
+    );
     for (const [name, value] of given) {
-      const refusal = refusedTopicSetting(name, value);
+      const error = validateTopicSetting(name, value);
       assert.ok(
-        refusal === undefined || refusal.accepted.length > 0,
-        'a refusal says what is taken',
+        error === undefined || error.expected.length > 0,
+        'the error does not state the expected values',
       );
     }
   },
 };
 
-function linesOf(input: Buffer): ReadonlyMap<string, string> {
+function parseLines(input: Buffer): ReadonlyMap<string, string> {
   const lines = input.toString().split('\n');
   return new Map(
     lines.map((line) => {
-      const cut = line.indexOf('\t');
-      return [line.slice(0, Math.max(0, cut)), line.slice(cut + 1)] as const;
+      const tab = line.indexOf('\t');
+      return [line.slice(0, Math.max(0, tab)), line.slice(tab + 1)] as const;
     }),
   );
 }

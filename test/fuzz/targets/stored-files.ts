@@ -1,35 +1,44 @@
-/** What a log keeps beside its segments. */
+/** Fuzz targets for the storage formats other than segments. */
 
-import { type CheckedContent, parseCheckedFile, textOf } from '../../../broker/log/checked-file.ts';
-import { packProducers } from '../../../broker/log/core/packed-producers.ts';
+import {
+  type CheckedContent,
+  formatCheckedFile,
+  parseCheckedFile,
+} from '../../../broker/storage/checked-file.ts';
+import { packProducers } from '../../../broker/storage/core/packed-producers.ts';
 import {
   decodeBlock,
   encodeBlock,
   type JournalEntry,
-  readBlockHead,
-} from '../../../broker/log/journal-format.ts';
-import { decodeLogRecord, encodeLogRecord, freshRecord } from '../../../broker/log/log-record.ts';
-import { decodeProducers, encodeProducers } from '../../../broker/log/producer-snapshot.ts';
+  readBlockHeader,
+} from '../../../broker/storage/flush/journal-format.ts';
+import {
+  decodeLogMetadata,
+  decodeProducers,
+  encodeLogMetadata,
+  encodeProducers,
+  newLogMetadata,
+} from '../../../broker/storage/log-metadata.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
-import type { FuzzTarget } from '../target.ts';
-import { checkDecoder } from './decoder-promises.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
+import type { FuzzTarget } from '../runner.ts';
+import { checkDecoder } from './decoder-invariants.ts';
 
 /** The checkpoint of a log. */
 export const logRecordTarget: FuzzTarget = {
   name: 'log-record',
   async seeds() {
-    const fresh = freshRecord(offset(0), 'ack', 1);
+    const fresh = newLogMetadata(offset(0), 'ack', 1);
     const epochs = [3, 9].map((epoch) => ({
       epoch: leaderEpoch(epoch),
       startOffset: offset(epoch * 100),
     }));
     const damage = { at: offset(7), logEndBefore: offset(900) };
-    return [fresh, { ...fresh, epochs }, { ...fresh, epochs, damage }].map(encodeLogRecord);
+    return [fresh, { ...fresh, epochs }, { ...fresh, epochs, damage }].map(encodeLogMetadata);
   },
-  repair: sealAtEnd,
-  check: (input) => checkDecoder({ decode: decodeLogRecord, encode: encodeLogRecord }, input),
+  repair: repairTrailingCrc,
+  check: (input) => checkDecoder({ decode: decodeLogMetadata, encode: encodeLogMetadata }, input),
 };
 
 /** A snapshot of producer state. */
@@ -50,7 +59,7 @@ export const producerSnapshotTarget: FuzzTarget = {
       },
     ].map(encodeProducers);
   },
-  repair: sealAtEnd,
+  repair: repairTrailingCrc,
   check: (input) => checkDecoder({ decode: decodeProducers, encode: encodeProducers }, input),
 };
 
@@ -68,7 +77,7 @@ export const journalBlockTarget: FuzzTarget = {
       const place = { key, segmentBase: offset(index), position: index * 50 };
       return { ...place, buffers: [bytes], bytes: bytes.length };
     });
-    return [entries, entries.slice(0, 1), []].map(blockOf);
+    return [entries, entries.slice(0, 1), []].map(encodeUnpadded);
   },
   repair(input) {
     if (input.length < 24) return input;
@@ -81,26 +90,26 @@ export const journalBlockTarget: FuzzTarget = {
     checkDecoder(
       {
         decode(bytes) {
-          const head = readBlockHead(bytes);
+          const head = readBlockHeader(bytes);
           return head?.bytes === bytes.length ? decodeBlock(bytes) : undefined;
         },
-        encode: blockOf,
+        encode: encodeUnpadded,
       },
       input,
     );
   },
 };
 
-function blockOf(entries: readonly JournalEntry[]): Buffer {
+function encodeUnpadded(entries: readonly JournalEntry[]): Buffer {
   const bytes = Buffer.concat(encodeBlock(entries, 1, Buffer.alloc(65_536)));
-  return bytes.subarray(0, readBlockHead(bytes)?.bytes);
+  return bytes.subarray(0, readBlockHeader(bytes)?.bytes);
 }
 
-/** Small files that are replaced as a whole. */
+/** Small checksummed JSON files that are replaced atomically. */
 export const checkedFileTarget: FuzzTarget = {
   name: 'checked-file',
   async seeds() {
-    return [{ version: 1, clusterId: 'c', list: [1, { a: null }] }, {}].map(fileOf);
+    return [{ version: 1, clusterId: 'c', list: [1, { a: null }] }, {}].map(encodeFile);
   },
   repair(input) {
     const text = input.toString();
@@ -109,16 +118,19 @@ export const checkedFileTarget: FuzzTarget = {
     return Buffer.from(`${body}\ncrc32c ${sum}\n`);
   },
   check(input) {
-    checkDecoder({ decode: (bytes) => parseCheckedFile(bytes.toString()), encode: fileOf }, input);
+    checkDecoder(
+      { decode: (bytes) => parseCheckedFile(bytes.toString()), encode: encodeFile },
+      input,
+    );
   },
 };
 
-function fileOf(content: CheckedContent): Buffer {
-  return Buffer.from(textOf(content));
+function encodeFile(content: CheckedContent): Buffer {
+  return Buffer.from(formatCheckedFile(content));
 }
 
-/** Puts the checksum at the end right again. */
-function sealAtEnd(input: Buffer): Buffer {
+/** Recomputes a trailing CRC. */
+function repairTrailingCrc(input: Buffer): Buffer {
   if (input.length < 4) return input;
   const end = input.length - 4;
   const repaired = Buffer.from(input);

@@ -1,21 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import { refusalOf, refusalText } from '../../../proto/model/setting.ts';
+import { formatSettingError, validateSetting } from '../../../proto/model/setting.ts';
 import {
-  minInsyncReplicasOf,
+  effectiveMinIsr,
+  effectiveSemiSyncReplicas,
   readTopicSettings,
-  refusedTopicSetting,
-  semiSyncReplicasOf,
   topicSettings,
+  validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
 
 const defaults = readTopicSettings(new Map());
 
-describe('the settings of a topic', () => {
-  it('have defaults that their own rows accept', () => {
-    for (const row of topicSettings) expect(refusalOf(row, row.default ?? '')).toBeUndefined();
+describe('topic settings', () => {
+  it('have valid defaults', () => {
+    for (const setting of topicSettings)
+      expect(validateSetting(setting, setting.default ?? '')).toBeUndefined();
   });
 
-  it('are by default what the documents promise', () => {
+  it('default to the documented values', () => {
     expect(defaults).toMatchObject({
       retentionMs: 604_800_000,
       retentionBytes: undefined,
@@ -24,7 +25,7 @@ describe('the settings of a topic', () => {
       flush: 'ack',
       semiSyncTimeoutMs: 10_000,
       semiSyncOnTimeout: 'fail',
-      lagTimeMaxMs: 5_000,
+      maxLagTimeMs: 5_000,
       uncleanRecovery: 'wait',
     });
   });
@@ -36,22 +37,24 @@ describe('the settings of a topic', () => {
     ['max.message.bytes', '1e6', '1024 to'],
     ['semi.sync.replicas', 'most', 'majority, or 0 to 32'],
     ['retention.m', '1', 'did you mean retention.ms'],
-  ])('refuse %s=%s with what is accepted', (name, value, accepted) => {
-    const refusal = refusedTopicSetting(name, value);
-    expect(refusal).toBeDefined();
-    if (refusal !== undefined) expect(refusalText(refusal)).toContain(accepted);
+  ])('reject %s=%s and describe the valid values', (name, value, accepted) => {
+    const error = validateTopicSetting(name, value);
+    expect(error).toBeDefined();
+    if (error !== undefined) expect(formatSettingError(error)).toContain(accepted);
   });
 
-  it('fit the minimum and k to the number of replicas', () => {
-    expect([1, 2, 3, 5].map((n) => minInsyncReplicasOf(defaults, n))).toEqual([1, 2, 2, 2]);
-    expect([1, 2, 3, 4, 5].map((n) => semiSyncReplicasOf(defaults, n))).toEqual([1, 2, 2, 3, 3]);
+  it('cap min.insync.replicas and semi.sync.replicas according to the replica count', () => {
+    expect([1, 2, 3, 5].map((n) => effectiveMinIsr(defaults, n))).toEqual([1, 2, 2, 2]);
+    expect([1, 2, 3, 4, 5].map((n) => effectiveSemiSyncReplicas(defaults, n))).toEqual([
+      1, 2, 2, 3, 3,
+    ]);
     const set = readTopicSettings(
       new Map([
         ['min.insync.replicas', '3'],
         ['semi.sync.replicas', '0'],
       ]),
     );
-    expect(minInsyncReplicasOf(set, 3)).toBe(3);
-    expect(semiSyncReplicasOf(set, 3)).toBe(0);
+    expect(effectiveMinIsr(set, 3)).toBe(3);
+    expect(effectiveSemiSyncReplicas(set, 3)).toBe(0);
   });
 });

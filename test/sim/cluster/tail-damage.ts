@@ -1,8 +1,8 @@
 /** Damage to the end of a log that recovery cannot distinguish from an interrupted write. */
 
-import { findNode } from '../../../proto/ports/memory/directory-tree.ts';
-import { cutFile, flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
+import { findNode } from '../../support/runtime/directory-tree.ts';
+import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
+import type { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 
 export const tailDamageKinds = ['flipped bit', 'missing batch', 'missing segment'] as const;
 export type TailDamage = (typeof tailDamageKinds)[number];
@@ -19,9 +19,9 @@ export function damageLogTails(disk: MemoryDisk, kind: TailDamage): void {
     const content = Buffer.from(disk.file(path).content());
     if (content.length === 0) continue;
     if (kind === 'flipped bit') flipBit(disk, path, 8 * (content.length - 1));
-    else if (kind === 'missing batch') cutFile(disk, path, lastBatchPosition(content));
+    else if (kind === 'missing batch') truncateFile(disk, path, lastBatchPosition(content));
     else {
-      cutFile(disk, path, 0);
+      truncateFile(disk, path, 0);
       disk.tree.unlink({ directory, name }, disk.file(path));
       disk.tree.sync(directory);
     }

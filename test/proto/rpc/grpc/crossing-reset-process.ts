@@ -1,14 +1,14 @@
 /**
- * A process of its own, since it may never end: the server resets one stream of a connection that has something to
- * write, and whoever hears of it cancels another. Prints how both have ended.
+ * The server resets one stream while the connection has data to write, and the client reacts by
+ * cancelling another. Prints both error codes. Runs as a child process because it may hang.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { chat } from '../raw-methods.ts';
-import { text } from '../rpc-bed.ts';
+import { text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { realClock } from './grpc-bed.ts';
+import { realClock } from './grpc-fixture.ts';
 import { frameTypes, h2Frame } from './raw-frames.ts';
 
 const server = createServer({ noDelay: true }).listen(0, '127.0.0.1');

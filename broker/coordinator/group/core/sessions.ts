@@ -1,0 +1,47 @@
+/**
+ * Member liveness. A session lasts while messages arrive on the member's stream, however slowly the
+ * application processes records. Sessions are not persisted: after a failover, every member gets a
+ * full session timeout to reconnect.
+ *
+ * A closed stream suggests that the process has died, so its member only gets a short grace period.
+ * Two kinds of member keep their full timeout: a static member, which may be restarting, and one
+ * that was already silent, whose connection the broker's own keepalive may have closed.
+ */
+import { limits } from '../../../../proto/model/limits.ts';
+import type { GroupState, Member } from './group-state.ts';
+
+export interface Session {
+  /** When the last message arrived, or when this coordinator loaded the member. */
+  lastSeenMs: number;
+  /** When the stream closed. Undefined while it is open, or if it was never opened here. */
+  disconnectedMs: number | undefined;
+}
+
+/** How long a dynamic member has to reconnect after its stream closes. */
+export const reconnectGraceMs = 1_200;
+/**
+ * The shortest silence before a keepalive close. The margin allows for a message crossing a ping.
+ */
+const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
+
+/** When the session expires unless another message arrives. */
+export function sessionEndsAt(member: Member, session: Session): number {
+  const end = session.lastSeenMs + member.sessionTimeoutMs;
+  if (session.disconnectedMs === undefined || member.instance !== '') return end;
+  if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
+  return Math.min(end, session.disconnectedMs + reconnectGraceMs);
+}
+
+export function expiredMembers(
+  group: GroupState,
+  sessions: ReadonlyMap<string, Session>,
+  nowMs: number,
+): string[] {
+  const expired: string[] = [];
+  for (const member of group.members.values()) {
+    const session = sessions.get(member.member);
+    if (session !== undefined && sessionEndsAt(member, session) <= nowMs)
+      expired.push(member.member);
+  }
+  return expired;
+}

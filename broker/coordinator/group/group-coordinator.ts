@@ -1,0 +1,54 @@
+/** The consumer group coordinator: the coordinator runtime on `__groups`, keyed by group name. */
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import {
+  type CoordinatorOptions,
+  CoordinatorRuntime,
+  internalTopic,
+} from '../runtime/coordinator-runtime.ts';
+import { GroupShard } from './group-shard.ts';
+
+export type GroupCoordinator = CoordinatorRuntime<GroupShard>;
+
+export interface GroupCoordinatorOptions extends CoordinatorOptions {
+  /** How long an empty group keeps its offsets. Negative keeps them forever. */
+  readonly offsetsRetentionMs: number;
+  /** The wall-clock time that offset expiry compares with, in milliseconds since the Unix epoch. */
+  readonly expiryTime: () => number;
+  /** Overrides the write backlog at which a shard starts to defer rebalances. */
+  readonly busyBytes?: number | undefined;
+}
+
+const topic = internalTopic(groupsTopic, 16, 16 * 1024 * 1024);
+const maxExpiryIntervalMs = 60_000;
+
+export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupCoordinator {
+  const { clock, image, logger, busyBytes, offsetsRetentionMs: retentionMs } = options;
+  const expiryIntervalMs = Math.min(maxExpiryIntervalMs, retentionMs / 4);
+  let lastExpiryMs = 0;
+  const runtime: GroupCoordinator = new CoordinatorRuntime(
+    {
+      topic,
+      createShard: (shardOptions) => new GroupShard({ ...shardOptions, image, logger, busyBytes }),
+      onTopicsChanged(before) {
+        if (!havePartitionCountsChanged(before, image())) return;
+        for (const shard of runtime.readyShards()) shard.topicsChanged(before);
+      },
+      onTick() {
+        if (retentionMs < 0 || clock.now() - lastExpiryMs < expiryIntervalMs) return;
+        lastExpiryMs = clock.now();
+        const times = { nowMs: options.expiryTime(), retentionMs };
+        for (const shard of runtime.readyShards()) shard.expireOffsets(times);
+      },
+    },
+    options,
+  );
+  return runtime;
+}
+
+/** True if a topic was created, deleted or resized. Leader and ISR changes need no rebalance. */
+function havePartitionCountsChanged(before: MetadataImage, after: MetadataImage): boolean {
+  for (const change of after.topics.changesSince(before.topics))
+    if (change.before?.partitions.size !== change.after?.partitions.size) return true;
+  return false;
+}

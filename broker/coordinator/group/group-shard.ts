@@ -1,0 +1,328 @@
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
+import type { CommitCallback } from '../runtime/shard-writer.ts';
+import type { StateMachine } from '../runtime/state-machine.ts';
+import {
+  emptyGroup,
+  type GroupRecord,
+  type GroupState,
+  type Groups,
+  type Member,
+  replay,
+} from './core/group-state.ts';
+import {
+  currentAssignment,
+  decideJoin,
+  decideOwned,
+  decideRebalance,
+  decideRemoval,
+  type JoinRequest,
+  memberReplaced,
+  type OwnedReport,
+  type Rejection,
+} from './core/membership.ts';
+import {
+  type Commit,
+  decideCommit,
+  decideDelete,
+  decideExpiry,
+  type ExpiryClock,
+} from './core/offsets.ts';
+import type { TopicCatalog } from './core/reconcile.ts';
+import { type MemberConnection, MemberSessions } from './member-sessions.ts';
+import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
+import { affectedByTopicChange, topicCatalog } from './subscriptions.ts';
+
+export interface GroupShardOptions extends ShardOptions {
+  readonly image: () => MetadataImage;
+  readonly logger: Logger;
+}
+
+const groupStateMachine: StateMachine<Groups, GroupRecord> = {
+  initialState: () => new Map(),
+  replay,
+  encode: encodeGroupRecord,
+  decode: decodeGroupRecord,
+  // Any number of offsets can be committed or deleted together. A group's tombstone comes last.
+  isIndependent: ({ kind }) =>
+    kind === 'offset' || kind === 'offset-removed' || kind === 'head-removed',
+  // No group has an empty name.
+  noOp: { kind: 'head-removed', group: '' },
+};
+
+const eventMessages = {
+  'member-joined': 'A member joined the consumer group.',
+  'member-left': 'A member left the consumer group.',
+  'member-expired': 'Removed members from the consumer group because their sessions timed out.',
+  'rebalance-deferred': 'Deferred a rebalance because the coordinator has a write backlog.',
+  'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
+  'group-deleted': 'Deleted the consumer group.',
+};
+
+/** Short, because a broker may be loading every shard at once. */
+const patternSliceMs = 5;
+
+/** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
+export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
+  readonly #options: GroupShardOptions;
+  readonly #sessions = new MemberSessions();
+  /** Not persisted, because a new coordinator rebalances every group. */
+  readonly #pendingRebalances = new Set<string>();
+
+  constructor(options: GroupShardOptions) {
+    super(groupStateMachine, options);
+    this.#options = options;
+  }
+
+  /** Adds or reconnects a member. Its assignments are sent to `connection`. Throws if rejected. */
+  join(group: string, request: JoinRequest, connection: MemberConnection): void {
+    this.checkReady();
+    this.#checkGroupLimit(group);
+    const state = this.state.get(group) ?? emptyGroup(group);
+    const { isLeaseHeld } = this.#options.log;
+    const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
+    const deferRebalance = this.#shouldDeferRebalance(group);
+    const decision = decideJoin(state, request, this.#catalog(), {
+      deferRebalance,
+      isAwaited,
+      isLeaseHeld,
+    });
+    if (decision.kind === 'rejected') throw toError(decision);
+    const { records } = decision;
+    // Without the lease, even resending an assignment takes a write, and nothing would retry it.
+    if (records.length > 0 || !isLeaseHeld) this.writer.checkWritable();
+    this.#sessions.connect(group, request.member, connection, this.#options.clock.now());
+    const existing = state.members.get(request.member);
+    if (existing === undefined) this.#log('member-joined', state, [request.member]);
+    else if (records.length === 0)
+      return this.write([], this.#assignmentSender(group, existing, state.generation));
+    if (deferRebalance) this.#deferRebalance(state);
+    this.#apply(group, records);
+  }
+
+  /** Frees the partitions a member has released. Returns false if the caller must retry later. */
+  reportOwned(group: string, report: OwnedReport): boolean {
+    this.heartbeat(group, report.member);
+    const state = this.#findIfReady(group);
+    if (state === undefined) return true;
+    const { records } = decideOwned(state, report);
+    if (records.length > 0 && !this.writer.isWritable) return false;
+    this.#apply(group, records);
+    return true;
+  }
+
+  /** Extends a member's session, and calls `respond` once this broker's leadership is confirmed. */
+  heartbeat(group: string, member: string, respond?: () => void): void {
+    this.#sessions.touch(group, member, this.#options.clock.now());
+    if (respond !== undefined) this.writer.confirmLeadership((error) => error ?? respond());
+  }
+
+  /** Removes a member. Its connection ends only after the commit, when no failover can undo it. */
+  leave(group: string, member: string): void {
+    const state = this.#findIfReady(group);
+    if (state?.members.has(member) !== true) return;
+    if (!this.writer.isWritable) return this.#sessions.expireNow(group, member);
+    this.#log('member-left', state, [member]);
+    const connection = this.#sessions.remove(group, member);
+    this.#removeMembers(state, [member], (error) => connection?.end(error));
+  }
+
+  disconnected(group: string, member: string, connection: MemberConnection): void {
+    this.#sessions.disconnect(group, member, connection, this.#options.clock.now());
+  }
+
+  /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
+  async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
+    this.checkReady();
+    this.#sessions.checkInOrder(group, commit);
+    this.writer.checkWritable();
+    const decision = decideCommit(this.state.get(group) ?? emptyGroup(group), commit);
+    if (decision.records.length > 0) this.#checkGroupLimit(group);
+    await this.writeAndWait(decision.records);
+    return decision.errors;
+  }
+
+  /** Runs `select` on a group now, and returns its result once that state is committed. */
+  read<Result>(group: string, select: (state?: GroupState) => Result): Promise<Result> {
+    return this.readCommitted((groups) => select(groups.get(group)));
+  }
+
+  /** Like `read`, for every group of the shard. */
+  readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
+    return this.readCommitted((groups) => Array.from(groups.values(), select));
+  }
+
+  /** Deletes an empty group. Resolves to false if it does not exist. */
+  async delete(group: string): Promise<boolean> {
+    this.checkReady();
+    const state = this.state.get(group);
+    // "Not found" and "not empty" reveal state too, so they wait for it to be committed.
+    if (state === undefined) return this.readCommitted(() => false);
+    const decision = decideDelete(state);
+    if (decision.kind === 'rejected') throw await this.readCommitted(() => toError(decision));
+    this.writer.checkWritable();
+    this.#log('group-deleted', state);
+    await this.writeAndWait(decision.records);
+    return true;
+  }
+
+  /** Expires sessions and runs deferred rebalances. */
+  tick(): void {
+    for (const [group, members] of this.#sessions.expired(this.state, this.#options.clock.now())) {
+      const state = this.state.get(group);
+      if (state === undefined || !this.writer.isWritable) continue;
+      this.#log('member-expired', state, members);
+      const error = new HighwaterError(
+        'UNKNOWN_MEMBER',
+        "the member's session timed out; rejoin the group",
+      );
+      for (const member of members) this.#sessions.remove(group, member)?.end(error);
+      this.#removeMembers(state, members);
+    }
+    this.#runPendingRebalances();
+  }
+
+  expireOffsets(times: ExpiryClock): void {
+    for (const state of this.state.values()) {
+      if (!this.writer.isWritable) return;
+      const records = decideExpiry(state, this.#options.image().topics, times);
+      if (records.length > 0) this.#log('offsets-expired', state);
+      this.#apply(state.group, records);
+    }
+  }
+
+  /** Rebalances the groups whose topics changed since `before`, or all groups if it is omitted. */
+  topicsChanged(before?: MetadataImage): void {
+    if (!this.isReady) return;
+    const isAffected = before ? affectedByTopicChange(before, this.#options.image()) : () => true;
+    for (const [group, state] of this.state)
+      if (isAffected(state)) this.#pendingRebalances.add(group);
+    this.#runPendingRebalances();
+  }
+
+  /**
+   * Warms the pattern cache in time slices. Members brought their patterns one at a time, but the
+   * first rebalance needs them all. A hundred slow patterns in one tick would outlast this broker's
+   * lease, and then the next coordinator's.
+   */
+  protected async prepare(): Promise<void> {
+    const slice = new TimeSlice(this.#options.clock, { maxMs: patternSliceMs });
+    for (const { members } of this.state.values()) {
+      const catalog = this.#catalog();
+      for (const { subscription } of members.values()) {
+        if (subscription.pattern === '') continue;
+        catalog.resolve(subscription);
+        if (!slice.isExhausted) continue;
+        await slice.yield();
+        if (!this.#options.log.isLeader) return;
+      }
+    }
+  }
+
+  protected onLoaded(): void {
+    const nowMs = this.#options.clock.now();
+    for (const { group, members } of this.state.values())
+      for (const member of members.keys()) this.#sessions.expect(group, member, nowMs);
+    this.topicsChanged();
+  }
+
+  protected onClosed(error: HighwaterError): void {
+    this.#sessions.close(error);
+  }
+
+  /** A rebalance may rewrite every member, so a burst of joins and leaves shares one. */
+  #shouldDeferRebalance(group: string): boolean {
+    return this.writer.isBusy || this.#pendingRebalances.has(group);
+  }
+
+  #deferRebalance(state: GroupState): void {
+    if (!this.#pendingRebalances.has(state.group)) this.#log('rebalance-deferred', state);
+    this.#pendingRebalances.add(state.group);
+  }
+
+  #runPendingRebalances(): void {
+    for (const group of this.#pendingRebalances) {
+      if (!this.writer.isWritable) return;
+      this.#pendingRebalances.delete(group);
+      const state = this.state.get(group) ?? emptyGroup(group);
+      this.#apply(group, decideRebalance(state, this.#catalog()).records);
+    }
+  }
+
+  #removeMembers(state: GroupState, members: readonly string[], done?: CommitCallback): void {
+    const deferRebalance = this.#shouldDeferRebalance(state.group);
+    if (deferRebalance) this.#deferRebalance(state);
+    const { records } = decideRemoval(state, members, this.#catalog(), { deferRebalance });
+    this.#apply(state.group, records, done);
+  }
+
+  /** Writes a decision, and sends each changed member its assignment after the commit. */
+  #apply(group: string, records: readonly GroupRecord[], done?: CommitCallback): void {
+    if (records.length === 0 && done === undefined) return;
+    const senders: CommitCallback[] = [];
+    // A decision that changes members starts with the head record of the new generation.
+    let generation = 0;
+    for (const record of records) {
+      if (record.kind === 'head') generation = record.generation;
+      if (record.kind === 'member')
+        senders.push(this.#assignmentSender(group, record.member, generation));
+      // Members that left or timed out have no session by now, so this one was replaced.
+      if (record.kind === 'member-removed')
+        this.#sessions.remove(group, record.member)?.end(toError(memberReplaced));
+    }
+    this.write(records, (error) => {
+      for (const send of senders) send(error);
+      done?.(error);
+    });
+  }
+
+  /**
+   * Returns a callback that sends the member's assignment on its current connection only. By the
+   * time a member has a newer connection, it may have lost these partitions.
+   */
+  #assignmentSender(group: string, member: Member, generation: number): CommitCallback {
+    const connection = this.#sessions.connectionOf(group, member.member);
+    return (error) => {
+      const isCurrent = connection === this.#sessions.connectionOf(group, member.member);
+      // The assignment is built late, because thousands of these callbacks may be waiting.
+      if (error === undefined && isCurrent)
+        connection?.assign(generation, currentAssignment(member));
+    };
+  }
+
+  /** The error is not OVERLOADED, which a consumer would silently retry forever. */
+  #checkGroupLimit(group: string): void {
+    const maxGroups = limits.maxShardGroups;
+    if (this.state.has(group) || this.state.size < maxGroups) return;
+    const groups = this.state.size + 1;
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `cannot create group ${JSON.stringify(group)}: its __groups partition would hold ${groups} groups; expected at most ${maxGroups}. Delete unused groups.`,
+      { facts: { groups, to: maxGroups } },
+    );
+  }
+
+  #findIfReady(group: string): GroupState | undefined {
+    return this.isReady ? this.state.get(group) : undefined;
+  }
+
+  #catalog(): TopicCatalog {
+    return topicCatalog(this.#options.image());
+  }
+
+  #log(
+    event: keyof typeof eventMessages,
+    { group, generation }: GroupState,
+    members: readonly string[] = [],
+  ): void {
+    this.#options.logger.info(event, eventMessages[event], { group, members, generation });
+  }
+}
+
+function toError({ code, message, facts = {} }: Rejection): HighwaterError {
+  return new HighwaterError(code, message, { facts });
+}

@@ -1,0 +1,170 @@
+/**
+ * Encodes the records of `__groups`. The key is a JSON array that identifies the entity, so that
+ * compaction keeps the latest record of each. A null value is a tombstone.
+ *
+ * | key | value |
+ * | --- | --- |
+ * | `["g", group]` | head |
+ * | `["m", group, member]` | member |
+ * | `["o", group, topic id, partition]` | committed offset |
+ */
+import {
+  GroupRecord as GroupRecordMessage,
+  type PartitionKey as PartitionKeyMessage,
+} from '../../../proto/generated/highwater/group/v1/records.ts';
+import { isUuid, topicId } from '../../../proto/model/ids.ts';
+import type { StoredRecord } from '../runtime/state-machine.ts';
+import { isAssignor } from './core/assignors.ts';
+import {
+  type GroupRecord,
+  type Member,
+  type Ownership,
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+} from './core/group-state.ts';
+
+const version = 1;
+
+export function encodeGroupRecord(record: GroupRecord): StoredRecord {
+  switch (record.kind) {
+    case 'head': {
+      const { generation, assignor } = record;
+      return encodeValue(['g', record.group], { kind: 'head', value: { generation, assignor } });
+    }
+    case 'head-removed':
+      return encodeTombstone(['g', record.group]);
+    case 'member': {
+      const value = memberMessage(record.member);
+      return encodeValue(['m', record.group, record.member.member], { kind: 'member', value });
+    }
+    case 'member-removed':
+      return encodeTombstone(['m', record.group, record.member]);
+    case 'offset': {
+      const { offset, leaderEpoch, note, committedAtMs } = record.offset;
+      return encodeValue(offsetKey(record), {
+        kind: 'offset',
+        value: { position: { offset, leaderEpoch }, note, committedAtMs },
+      });
+    }
+    case 'offset-removed':
+      return encodeTombstone(offsetKey(record));
+  }
+}
+
+/** Returns undefined for a record of a newer version or with a malformed key. */
+export function decodeGroupRecord(
+  key: Buffer | null,
+  value: Buffer | null,
+): GroupRecord | undefined {
+  const parts = parseKey(key);
+  const [kind, group, name, partition] = parts;
+  if (group === undefined) return undefined;
+  if (value === null) return decodeTombstone(parts);
+  const message = GroupRecordMessage.decode(value);
+  const { body } = message;
+  if (message.version !== version || body === undefined) return undefined;
+  switch (body.kind) {
+    case 'head': {
+      const { generation, assignor } = body.value;
+      if (kind !== 'g' || !isAssignor(assignor)) return undefined;
+      return { kind: 'head', group, generation, assignor };
+    }
+    case 'member': {
+      if (kind !== 'm' || name === undefined) return undefined;
+      const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = body.value;
+      const member: Member = {
+        member: name,
+        instance,
+        clientHost,
+        subscription: { topics, pattern: topicPattern },
+        sessionTimeoutMs,
+        held: new Map(
+          body.value.held.flatMap(
+            ({ partition: id, given, revoked }): [PartitionKey, Ownership][] =>
+              id === undefined ? [] : [[toPartitionKey(id), { given, revoked }]],
+          ),
+        ),
+        target: new Set(body.value.target.map(toPartitionKey)),
+      };
+      return { kind: 'member', group, member };
+    }
+    case 'offset': {
+      const { position, note, committedAtMs } = body.value;
+      const id = parsePartition(name, partition);
+      if (kind !== 'o' || id === undefined || position === undefined) return undefined;
+      return {
+        kind: 'offset',
+        group,
+        partition: id,
+        offset: { ...position, note, committedAtMs },
+      };
+    }
+  }
+}
+
+function encodeValue(key: readonly unknown[], body: GroupRecordMessage['body']): StoredRecord {
+  const value = Buffer.concat(GroupRecordMessage.encode({ version, body }));
+  return { key: Buffer.from(JSON.stringify(key)), value };
+}
+
+function encodeTombstone(key: readonly unknown[]): StoredRecord {
+  return { key: Buffer.from(JSON.stringify(key)), value: null };
+}
+
+function offsetKey(record: { readonly group: string; readonly partition: PartitionKey }): string[] {
+  const { topicId: id, partition } = parsePartitionKey(record.partition);
+  return ['o', record.group, id, String(partition)];
+}
+
+function decodeTombstone([kind, group, name, partition]: readonly string[]):
+  | GroupRecord
+  | undefined {
+  if (group === undefined) return undefined;
+  if (kind === 'g') return { kind: 'head-removed', group };
+  if (name === undefined) return undefined;
+  if (kind === 'm') return { kind: 'member-removed', group, member: name };
+  const id = parsePartition(name, partition);
+  if (kind !== 'o' || id === undefined) return undefined;
+  return { kind: 'offset-removed', group, partition: id };
+}
+
+function parseKey(key: Buffer | null): readonly string[] {
+  try {
+    const parts: unknown = JSON.parse(key?.toString() ?? '');
+    return Array.isArray(parts) && parts.every((part) => typeof part === 'string') ? parts : [];
+  } catch {
+    return [];
+  }
+}
+
+function parsePartition(
+  id: string | undefined,
+  partition: string | undefined,
+): PartitionKey | undefined {
+  if (id === undefined || partition === undefined) return undefined;
+  return isUuid(id) && /^\d{1,9}$/.test(partition)
+    ? partitionKey(topicId(id), Number(partition))
+    : undefined;
+}
+
+function memberMessage(member: Member) {
+  const { instance, clientHost, subscription, sessionTimeoutMs } = member;
+  return {
+    instance,
+    clientHost,
+    topics: subscription.topics,
+    topicPattern: subscription.pattern,
+    sessionTimeoutMs,
+    held: Array.from(member.held, ([key, { given, revoked }]) => ({
+      partition: parsePartitionKey(key),
+      given,
+      ...(revoked === undefined ? {} : { revoked }),
+    })),
+    target: Array.from(member.target, parsePartitionKey),
+  };
+}
+
+function toPartitionKey(id: PartitionKeyMessage): PartitionKey {
+  return partitionKey(id.topicId, id.partition);
+}

@@ -1,0 +1,116 @@
+/**
+ * Runs the same load at all four acks levels through a leader crash, to compare latency and loss.
+ */
+import type { Acks } from '../../../client/index.ts';
+import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
+import type { Lesson } from '../lesson.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
+import { quantile } from '../recording.ts';
+import type { Stage } from '../stage.ts';
+
+const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
+const topic = 'orders';
+const isolatedMs = 400;
+const load = { everyMs: 10, valueBytes: 500, warm: 300 } as const;
+
+interface LevelLoad {
+  readonly acks: Acks;
+  readonly partition: number;
+  readonly writer: SteadyWriter;
+  /** Acknowledgement latencies in ms, measured before the fault. */
+  readonly latencies: number[];
+}
+
+export const acksLesson: Lesson = {
+  takeaway:
+    'Choose the acks level by what you can afford to lose. The cost is waiting for the slowest replica that the level requires.',
+  async play(stage) {
+    const { story } = stage;
+    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const { client, processes } = cluster;
+    await client.admin.createTopic({ name: topic, assignment: levels.map(() => [1, 2, 3]) });
+    for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
+    let isHealthy = true;
+    const loads = levels.map((acks, partition): LevelLoad => {
+      const latencies: number[] = [];
+      const onAcknowledged = (ms: number): void => {
+        if (isHealthy) latencies.push(ms);
+      };
+      const writer = new SteadyWriter(client, { topic, partition, acks, ...load, onAcknowledged });
+      stage.onClose(() => writer.stop());
+      return { acks, partition, writer, latencies };
+    });
+    story.chapter(
+      'Four partitions share one leader. Each gets the same load at a different acks level.',
+    );
+    await Promise.all(loads.map(({ writer }) => writer.waitForAcks(load.warm)));
+    for (const { acks, latencies } of loads) story.step(`${acks}: ${formatLatencies(latencies)}`);
+    isHealthy = false;
+
+    story.chapter(`Node 1, the leader, is isolated, and killed ${isolatedMs} ms later.`);
+    processes.network.isolate(1, [2, 3, 4]);
+    await new Promise((resolve) => setTimeout(resolve, isolatedMs));
+    await processes.node(1).kill('SIGKILL');
+    processes.network.drop(1);
+    processes.network.heal();
+    for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
+    story.explain(
+      'With acks=none a send succeeds once it leaves the producer, and with acks=leader once one disk has it. The other levels wait for copies that survive this crash.',
+    );
+    await Promise.all(loads.map(({ writer }) => writer.waitForAcks(50)));
+    await Promise.all(loads.map(({ writer }) => writer.stop()));
+    await checkClaims(stage, cluster, loads);
+  },
+};
+
+async function checkClaims(
+  { story, claims, recording }: Stage,
+  cluster: LessonCluster,
+  loads: readonly LevelLoad[],
+): Promise<void> {
+  const lost = new Map<Acks, number>();
+  story.chapter('The partitions are read back to find the acknowledged records.');
+  for (const { acks, partition, writer } of loads) {
+    const read = () => readReplica(cluster.client, { topic, partition });
+    const isSafe = acks === 'semi-sync' || acks === 'all';
+    const found = isSafe
+      ? await until(
+          read,
+          (records) => writer.history.missing(records).length === 0,
+          `all of ${acks}`,
+          5_000,
+        ).catch(read)
+      : await read();
+    const missing = writer.history.missing(found).length;
+    lost.set(acks, missing);
+    story.observe(`${acks}: ${missing} of ${writer.acknowledged} acknowledged records were lost.`);
+  }
+  const p50 = (acks: Acks): number =>
+    quantile(loads.find((level) => level.acks === acks)?.latencies ?? [], 0.5);
+  for (const [share, name] of [
+    [0.5, 'Median'],
+    [0.99, '99th percentile'],
+  ] as const) {
+    recording.bars(
+      `${name} acknowledgement latency`,
+      'ms',
+      loads.map(({ acks, latencies }) => ({ label: acks, value: quantile(latencies, share) })),
+    );
+  }
+  recording.bars(
+    'Acknowledged records lost in the crash',
+    'records',
+    loads.map(({ acks }) => ({ label: acks, value: lost.get(acks) ?? 0 })),
+  );
+  claims.atLeast('Lost at acks=none', lost.get('none') ?? 0, 1);
+  claims.atLeast('Lost at acks=leader', lost.get('leader') ?? 0, 1);
+  claims.equals('Lost at acks=semi-sync', lost.get('semi-sync') ?? -1, 0);
+  claims.equals('Lost at acks=all', lost.get('all') ?? -1, 0);
+  claims.atMost('Median latency of acks=none relative to acks=all', p50('none') / p50('all'), 1);
+}
+
+function formatLatencies(latencies: readonly number[]): string {
+  const text = (share: number): string => quantile(latencies, share).toFixed(1);
+  return `latency p50 ${text(0.5)} ms, p99 ${text(0.99)} ms`;
+}

@@ -1,0 +1,142 @@
+/**
+ * Pauses a leader twice under session timeouts of 0.2, 2 and 10 s. A short timeout replaces a
+ * leader that would have come back; a long one stalls producers for the whole pause.
+ */
+import { SteadyWriter } from '../../testing/steady-writer.ts';
+import type { Lesson } from '../lesson.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
+import type { Stage } from '../stage.ts';
+
+const sessions = [
+  { sessionMs: 200, heartbeatMs: 50 },
+  { sessionMs: 2_000, heartbeatMs: 250 },
+  { sessionMs: 10_000, heartbeatMs: 250 },
+] as const;
+const pauses = [700, 4_500] as const;
+/** The minimum that allows a failover. */
+const replicas = 2;
+const wholePauseMs = 4_400;
+
+/** The results for one session timeout. */
+interface Outcome {
+  readonly sessionMs: number;
+  readonly elections: number;
+  /** The longest gap in acknowledgements, for each pause. */
+  readonly gapsMs: readonly number[];
+  readonly failed: number;
+}
+
+export const detectionLesson: Lesson = {
+  takeaway:
+    'No timeout can distinguish a slow broker from a dead one. Short timeouts cause needless elections and long ones cause long stalls, so choose the error that costs you less.',
+  async play(stage) {
+    const { story, claims, recording } = stage;
+    story.step('Three clusters start, with session timeouts of 0.2, 2 and 10 s.');
+    const clusters: LessonCluster[] = [];
+    for (const { sessionMs, heartbeatMs } of sessions) {
+      clusters.push(
+        await stage.cluster({
+          nodes: replicas,
+          controllers: 1,
+          label: `${sessionMs / 1_000} s cluster`,
+          settings: {
+            'session-ms': String(sessionMs),
+            'heartbeat-ms': String(heartbeatMs),
+            'memory-bytes': String(64 * 1024 * 1024),
+          },
+        }),
+      );
+    }
+    story.chapter(
+      `Each leader is paused for ${pauses.map((ms) => `${ms / 1_000} s`).join(', then for ')}, as in a long garbage collection, and then resumes.`,
+    );
+    const outcomes = await Promise.all(
+      clusters.map((cluster, index) =>
+        pauseLeader(stage, cluster, sessions[index]?.sessionMs ?? 0),
+      ),
+    );
+    for (const { sessionMs, elections, gapsMs } of outcomes)
+      story.step(
+        `Session ${sessionMs / 1_000} s: ${elections} elections, nothing acknowledged for ${gapsMs.map((ms) => `${(ms / 1_000).toFixed(1)} s`).join(' and ')}.`,
+      );
+    story.explain(
+      'A killed process is detected immediately, because its connections close. A process that only goes silent is detected by the session timeout, which is 2 s by default.',
+    );
+    const labelled = (value: (outcome: Outcome) => number) =>
+      outcomes.map((outcome) => ({
+        label: `session ${outcome.sessionMs / 1_000} s`,
+        value: value(outcome),
+      }));
+    recording.bars(
+      'Needless elections',
+      'elections',
+      labelled(({ elections }) => elections),
+    );
+    recording.bars(
+      'Time without acknowledgements',
+      's',
+      labelled(({ gapsMs }) => sum(gapsMs) / 1_000),
+    );
+    const [short, middle, long] = outcomes;
+    if (short === undefined || middle === undefined || long === undefined) return;
+    claims.atLeast('Elections with a 0.2 s timeout', short.elections, 2);
+    claims.atLeast('Elections with a 2 s timeout', middle.elections, 1);
+    claims.atMost(
+      'Elections with 2 s, which must not exceed those with 0.2 s',
+      middle.elections,
+      short.elections,
+    );
+    claims.equals('Elections with a 10 s timeout', long.elections, 0);
+    claims.atLeast('Longest stall with 10 s, in ms (the whole pause)', longest(long), wholePauseMs);
+    claims.atMost('Longest stall with 2 s, relative to 10 s', longest(middle) / longest(long), 1);
+    // 0.2 s is not compared with 2 s: on a busy machine, extra elections can cost more than they
+    // save.
+    claims.atMost('Longest stall with 0.2 s, relative to 10 s', longest(short) / longest(long), 1);
+    claims.equals('Failed sends', sum(outcomes.map(({ failed }) => failed)), 0);
+  },
+};
+
+async function pauseLeader(
+  stage: Stage,
+  cluster: LessonCluster,
+  sessionMs: number,
+): Promise<Outcome> {
+  const { client, target } = cluster;
+  await cluster.createTopic({ 'min.insync.replicas': '1' }, { replicationFactor: replicas });
+  await cluster.leader(replicas);
+  const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 10 });
+  stage.onClose(() => writer.stop());
+  await writer.waitForAcks(50);
+  const before = await countElections(cluster);
+  const gapsMs: number[] = [];
+  for (const pauseMs of pauses) {
+    const leader = await cluster.leader(replicas);
+    writer.takeLongestGapMs();
+    leader.pause();
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    leader.resume();
+    await writer.waitForAcks(50);
+    gapsMs.push(writer.takeLongestGapMs());
+  }
+  await cluster.leader(replicas);
+  const elections = (await countElections(cluster)) - before;
+  const { failed } = writer;
+  await writer.stop();
+  return { sessionMs, elections, gapsMs, failed };
+}
+
+async function countElections({ client, target }: LessonCluster): Promise<number> {
+  let count = 0;
+  const subject = `${target.topic}/${target.partition}`;
+  for await (const { kind } of client.admin.events({ subject }))
+    if (kind === 'leader-elected') count++;
+  return count;
+}
+
+function longest({ gapsMs }: Outcome): number {
+  return Math.max(...gapsMs);
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}

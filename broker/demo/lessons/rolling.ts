@@ -1,0 +1,50 @@
+/** Restarts every node in turn under load. Controlled shutdown ensures that no send fails. */
+import { SteadyWriter } from '../../testing/steady-writer.ts';
+import type { Lesson } from '../lesson.ts';
+import { PartitionSampler } from '../partition-sampler.ts';
+import { verifyReplicas } from '../probes.ts';
+
+export const rollingLesson: Lesson = {
+  takeaway:
+    'A controlled shutdown transfers leadership instead of failing over. Restart one node at a time, and wait for a full ISR before the next.',
+  async play(stage) {
+    const { story, claims, recording } = stage;
+    const cluster = await stage.cluster();
+    const { client, target } = cluster;
+    await cluster.createTopic();
+    await cluster.leader();
+    const sampler = new PartitionSampler(cluster, recording);
+    stage.onClose(() => sampler.stop());
+    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 5 });
+    stage.onClose(() => writer.stop());
+    story.chapter('Three nodes are running. A producer sends every 5 ms at acks=all.');
+    await writer.waitForAcks(100);
+    story.explain(
+      'On SIGTERM, a node asks the controller to transfer its partitions. The old leader stops appending, the successor catches up, and only then does leadership change, so no timeout is involved.',
+    );
+    const gaps: { label: string; value: number }[] = [];
+    const pids = new Set<number>();
+    for (const node of cluster.brokers) {
+      story.chapter(`Node ${node.id} is shut down and restarted.`);
+      pids.add(node.pid);
+      writer.takeLongestGapMs();
+      await node.kill('SIGTERM');
+      node.start();
+      await node.ready();
+      await cluster.leader(3);
+      await writer.waitForAcks(20);
+      const gapMs = writer.takeLongestGapMs();
+      gaps.push({ label: `restart of node ${node.id}`, value: gapMs });
+      story.step(
+        `Back in sync. The longest time without an acknowledgement: ${gapMs.toFixed(0)} ms.`,
+      );
+      pids.add(node.pid);
+    }
+    await writer.stop();
+    await sampler.stop();
+    recording.bars('Longest time without an acknowledgement', 'ms', gaps);
+    claims.equals('Distinct processes (two per node)', pids.size, 6);
+    claims.equals('Sends that failed', writer.failed, 0);
+    await verifyReplicas(claims, cluster, { load: writer.history });
+  },
+};

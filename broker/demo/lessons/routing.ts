@@ -1,0 +1,97 @@
+/**
+ * Shows that writes go to the leader and reads to any replica. A lagging replica serves stale data,
+ * unless the reader's session token is ahead of it; then the read waits or uses another replica.
+ */
+import { type Client, type ReaderOptions, Session } from '../../../client/index.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
+import type { Lesson } from '../lesson.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
+
+const waitMs = 800;
+
+export const routingLesson: Lesson = {
+  takeaway:
+    'A follower can serve stale data. A session token guarantees that you never read behind what you wrote or already saw. It is on by default, and can be passed between services as a string.',
+  async play(stage) {
+    const { story, claims } = stage;
+    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const { target, processes } = cluster;
+    await cluster.createTopic({ 'replica.lag.time.max.ms': '500' });
+    const leader = (await cluster.leader()).id;
+    const [behind = 0, other = 0] = cluster.othersThan(leader);
+    const dialled: string[] = [];
+    const client = await cluster.clientThrough((address, purpose) => {
+      dialled.push(`${purpose} to node ${nodeAt(cluster, address)}`);
+      return address;
+    });
+    const nodesFor = (purpose: string): string[] => [
+      ...new Set(dialled.filter((connection) => connection.startsWith(purpose))),
+    ];
+
+    story.chapter(`Node ${leader} leads. A client writes, and reads from node ${behind}.`);
+    const session = new Session();
+    const producer = cluster.producer({ session }, client);
+    await producer.send({ ...target, value: 'old' });
+    const fromFollower = await readNow(client, { ...target, readFrom: behind, session });
+    story.observe(`The client opened: ${[...new Set(dialled)].join(', ')}.`);
+    claims.equals('Writes went to', nodesFor('produce'), [`produce to node ${leader}`]);
+    claims.equals('Reads went to', nodesFor('fetch'), [`fetch to node ${behind}`]);
+    claims.equals('The follower serves the record', fromFollower, ['old']);
+
+    story.chapter(`Replication to node ${behind} is blocked, and newer records are written.`);
+    processes.network.hold(leader, behind);
+    await producer.send({ ...target, value: 'middle' }, { acks: 'leader' });
+    await waitForLeader(cluster.client, target, 2);
+    await producer.send({ ...target, value: 'new' });
+    const stale = await readNow(client, { ...target, readFrom: behind, level: 'any' });
+    story.step(`Read from node ${behind} without a token: ${stale.join(', ')}. That is stale.`);
+    const waiting = readNewest(client, { ...target, readFrom: behind, session });
+    const early = await Promise.race([waiting, timeoutAfter(waitMs)]);
+    story.step(`The same read with the session token: ${early} after ${waitMs} ms.`);
+    const elsewhere = await readNewest(client, { ...target, readFrom: 'nearest', session });
+    story.step(`The same read from any replica returns "${elsewhere}" immediately.`);
+    story.explain(
+      'Every acknowledgement and every read advances the session token (partition, epoch, offset). A replica that is behind the token waits until it has caught up, or the client switches to an in-sync replica.',
+    );
+
+    story.chapter('The network is restored.');
+    processes.network.heal();
+    const late = await waiting;
+    story.step(`Node ${behind} has caught up and completes the waiting read: "${late}".`);
+    await waitForLeader(cluster.client, target, 3);
+    const all = await readNow(client, { ...target, readFrom: other, session });
+    claims.equals('Read from the lagging replica without a token', stale, ['old']);
+    claims.equals('Read with the token while the replica lags', early, 'nothing yet');
+    claims.equals('Read with the token after the replica caught up', late, 'new');
+    claims.equals('Read with the token from another replica', elsewhere, 'new');
+    claims.equals('Final contents of the partition', all, ['old', 'middle', 'new']);
+  },
+};
+
+/** Reads the values that are currently available. */
+async function readNow(client: Client, options: ReaderOptions): Promise<string[]> {
+  const reader = client.reader({ session: new Session(), ...options, from: 'earliest' });
+  const found: string[] = [];
+  const reading = (async () => {
+    for await (const { value } of reader) found.push(Buffer.from(value ?? '').toString());
+  })();
+  await reader.caughtUp();
+  await reader.close();
+  await reading;
+  return found;
+}
+
+/** Waits for the record at offset 2. */
+async function readNewest(client: Client, options: ReaderOptions): Promise<string> {
+  const reader = client.reader({ ...options, from: { offset: 2n } });
+  for await (const { value } of reader) return Buffer.from(value ?? '').toString();
+  return 'nothing';
+}
+
+function timeoutAfter(ms: number): Promise<string> {
+  return new Promise((resolve) => setTimeout(() => resolve('nothing yet'), ms));
+}
+
+function nodeAt(cluster: LessonCluster, address: string): number {
+  return cluster.brokers.find(({ grpc }) => grpc === address)?.id ?? 0;
+}

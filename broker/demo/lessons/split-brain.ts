@@ -1,0 +1,125 @@
+/**
+ * Isolates the leader together with one client and writes to both sides. Shows the outcome of each
+ * write, that the old leader is fenced, and that its unreplicated records are truncated.
+ */
+import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
+import type { Lesson } from '../lesson.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
+import { PartitionSampler } from '../partition-sampler.ts';
+import { type ProbeResult, Probes } from '../probes.ts';
+import type { Stage } from '../stage.ts';
+
+const isolatedTimeoutMs = 4_000;
+
+export const splitBrainLesson: Lesson = {
+  takeaway:
+    'Two nodes can both believe that they lead, but only one can complete an acks=all write, because the followers reject an old leader epoch.',
+  async play(stage) {
+    const { story, recording } = stage;
+    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const { client, target, processes } = cluster;
+    await cluster.createTopic();
+    const old = await cluster.leader();
+    const others = cluster.othersThan(old.id);
+    const sampler = new PartitionSampler(cluster, recording);
+    stage.onClose(() => sampler.stop());
+    const minority = await cluster.clientLimitedTo(old);
+    const majority = await cluster.clientLimitedTo(...others.map((id) => cluster.node(id)));
+    const [minorityProbes, majorityProbes] = [new Probes(), new Probes()];
+    const before = await majorityProbes.send(client, target, { acks: 'all' });
+
+    story.chapter(`Node ${old.id}, the leader, is isolated together with one client.`);
+    processes.network.isolate(old.id, [...others, processes.nodes.length]);
+    const early = await minorityProbes.send(minority, target, {
+      acks: 'leader',
+      idempotent: false,
+    });
+    story.step(`Isolated side, acks=leader: ${early.text}.`);
+    story.explain(
+      'The leader’s lease from the controllers has not expired yet, and acks=leader needs no other node. This record can be lost.',
+    );
+    const waiting = minorityProbes.send(minority, target, {
+      acks: 'all',
+      timeoutMs: isolatedTimeoutMs,
+      idempotent: false,
+    });
+    const next = await until(
+      () => waitForLeader(majority, target, 2),
+      (leader) => leader !== old.id,
+      'another leader',
+    );
+    story.step(`The majority has elected node ${next}. Clients now write to both sides.`);
+    const served = await majorityProbes.send(majority, target, { acks: 'all' });
+    story.step(`Majority side, acks=all: ${served.text}.`);
+    const atAll = await waiting;
+    story.step(`Isolated side, acks=all: ${atAll.text}.`);
+    const late = await minorityProbes.send(minority, target, {
+      acks: 'leader',
+      timeoutMs: 1_500,
+      idempotent: false,
+    });
+    story.step(`Isolated side, acks=leader, after the lease expired: ${late.text}.`);
+    story.explain(
+      'Without a majority of the controllers, the lease expires and acks=leader writes are rejected. acks=all writes cannot complete either: the old leader’s ISR still includes the other replicas, and they reject its epoch.',
+    );
+
+    story.chapter('The network is restored.');
+    processes.network.heal();
+    await waitForLeader(client, target, 3);
+    await sampler.stop();
+    const results = { before, early, atAll, late, served };
+    await checkClaims(stage, cluster, { old: old.id, next, results });
+  },
+};
+
+interface Outcome {
+  readonly old: number;
+  readonly next: number;
+  readonly results: Readonly<Record<'before' | 'early' | 'atAll' | 'late' | 'served', ProbeResult>>;
+}
+
+async function checkClaims(
+  { story, claims, recording }: Stage,
+  cluster: LessonCluster,
+  { old, next, results }: Outcome,
+): Promise<void> {
+  const { client, target } = cluster;
+  const log = cluster.node(old).log.join('');
+  const epochs = [results.early.receipt?.leaderEpoch, results.served.receipt?.leaderEpoch];
+  let nodesWithLostRecord = 0;
+  for (const { id } of cluster.brokers) {
+    const found = await readReplica(client, target, id);
+    const texts = found.map(({ value }) => value.toString());
+    story.observe(`Node ${id} holds: ${texts.join(' | ')}`);
+    // The majority side wrote `00000000 all` before the isolation and `00000001 all` during it.
+    nodesWithLostRecord += texts.some((text) => text.endsWith(' leader')) ? 1 : 0;
+    claims.equals(`Records on node ${id}`, texts, ['probe 00000000 all', 'probe 00000001 all']);
+  }
+  story.step(
+    `The record that the isolated leader acknowledged at acks=leader is now on ${nodesWithLostRecord} nodes. That is the risk of this level.`,
+  );
+  recording.bars('Time until each write completed or failed', 'ms', [
+    { label: 'isolated, acks=leader, lease held', value: results.early.latencyMs },
+    { label: 'isolated, acks=all', value: results.atAll.latencyMs },
+    { label: 'isolated, acks=leader, no lease', value: results.late.latencyMs },
+    { label: 'majority, acks=all', value: results.served.latencyMs },
+  ]);
+  claims.equals('Before the isolation, acks=all', results.before.text, 'acknowledged');
+  claims.equals('Isolated, acks=leader, lease held', results.early.text, 'acknowledged');
+  claims.equals('Nodes that still hold that record', nodesWithLostRecord, 0);
+  claims.equals('Isolated, acks=all', results.atAll.text.split(', ')[1] ?? '', 'maybe-written');
+  claims.equals(
+    'Isolated, acks=leader, lease expired',
+    results.late.text,
+    'LEASE_LOST, not-written',
+  );
+  claims.equals('Majority, acks=all', results.served.text, 'acknowledged');
+  claims.equals('Another node leads', next !== old, true);
+  claims.equals('The new leader has a later epoch', (epochs[1] ?? 0) > (epochs[0] ?? 0), true);
+  claims.equals('The old leader logged that it stepped down', log.includes('stepped-down'), true);
+  claims.equals(
+    'The old leader logged that it truncated its log',
+    log.includes('"truncated"'),
+    true,
+  );
+}

@@ -1,0 +1,106 @@
+/**
+ * Access control for the web console and `/metrics`.
+ *
+ * When no token is required, the Host header must name this machine. That prevents DNS rebinding,
+ * where a malicious site points its own name at this address and reads records through a visitor's
+ * browser. The console checks it on non-loopback addresses too, because a container's port may be
+ * published on the loopback interface of its host.
+ */
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import type { Authorizer, Credentials, Principal } from '../../security/authorizer.ts';
+import { verifiedSubject } from './http-server.ts';
+
+export type ConsoleAccess =
+  | { readonly kind: 'off'; readonly reason: string }
+  | { readonly kind: 'on'; readonly requiresToken: boolean };
+
+export function consoleAccess(config: NodeConfig): ConsoleAccess {
+  const { dashboard, httpListen, insecureListen } = config;
+  const requiresToken = config.tokensFile !== undefined;
+  if (dashboard === 'off')
+    return { kind: 'off', reason: 'the web console is disabled by dashboard=off' };
+  // Exposing the console is opt-in: it does not require client certificates, and without TLS it
+  // sends tokens and records in plaintext.
+  if (dashboard === 'auto' && !isLoopback(httpListen.host) && !(requiresToken && insecureListen)) {
+    const reason =
+      'the web console is disabled on non-loopback addresses; set dashboard=on to enable it';
+    return { kind: 'off', reason };
+  }
+  return { kind: 'on', requiresToken };
+}
+
+/** Throws unless the request may use the console's API. */
+export function checkConsoleRequest(
+  config: NodeConfig,
+  authorizer: Authorizer,
+  { headers }: IncomingMessage,
+): void {
+  const access = consoleAccess(config);
+  if (access.kind === 'off') throw new HighwaterError('PERMISSION_DENIED', access.reason);
+  if (!access.requiresToken && !isExternalHostOfNode(headers.host, config))
+    requireLoopbackHost(headers.host);
+  // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
+  // a token can be forwarded.
+  authorizeRead(authorizer, headers);
+}
+
+/** Returns the access check for `/metrics`, which needs one because it exposes topic names. */
+export function metricsAccessCheck(
+  config: NodeConfig,
+  authorizer: Authorizer,
+): (request: IncomingMessage) => void {
+  // On other addresses, scrapers use host names that the node does not know.
+  const checksHost = isLoopback(config.httpListen.host) && config.tokensFile === undefined;
+  return (request) => {
+    if (checksHost) requireLoopbackHost(request.headers.host);
+    authorizeRead(authorizer, request.headers, verifiedSubject(request));
+  };
+}
+
+/** Throws UNAUTHENTICATED or PERMISSION_DENIED unless the client may read cluster metadata. */
+export function authorizeRead(
+  authorizer: Authorizer,
+  headers: IncomingHttpHeaders,
+  certificateSubject?: string,
+): Principal {
+  const principal = authorizer.authenticate(httpCredentials(headers, certificateSubject));
+  authorizer.authorize(principal, 'read', { kind: 'cluster' });
+  return principal;
+}
+
+export function httpCredentials(
+  { authorization }: IncomingHttpHeaders,
+  certificateSubject?: string,
+): Credentials {
+  return { headers: authorization === undefined ? {} : { authorization }, certificateSubject };
+}
+
+/** Throws PERMISSION_DENIED unless the Host header is a loopback name or address. */
+export function requireLoopbackHost(header: string | undefined): void {
+  if (!isLoopbackHost(header))
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      'the Host header does not name this machine; use its IP address or localhost',
+    );
+}
+
+export function isLoopbackHost(header: string | undefined): boolean {
+  const name = hostName(header);
+  return isLoopback(name === '[::1]' ? '::1' : name);
+}
+
+/** A non-loopback listener also accepts any IP address and the host names in its config. */
+function isExternalHostOfNode(header: string | undefined, config: NodeConfig): boolean {
+  const { httpListen, listen, peerListen, advertisedListen, advertisedPeerListen } = config;
+  if (isLoopback(httpListen.host)) return false;
+  const name = hostName(header);
+  const configured = [httpListen, listen, peerListen, advertisedListen, advertisedPeerListen];
+  return isIpAddress(name) || configured.some((address) => address?.host.toLowerCase() === name);
+}
+
+function hostName(header = ''): string {
+  return header.replace(/:\d+$/, '').toLowerCase();
+}

@@ -1,0 +1,187 @@
+/** The CLI's commands, in help order. Each one is loaded only when it runs. */
+import v8 from 'node:v8';
+import type { LazyCommand } from '../../client/cli/command-line.ts';
+
+export const commands: readonly LazyCommand[] = [
+  {
+    name: 'dev',
+    summary: 'Run a local cluster with its web console.',
+    load: async () => (await import('../testing/dev/dev-command.ts')).devCommand,
+  },
+  {
+    name: 'demo',
+    summary: 'Run a lesson that demonstrates replication under failures.',
+    load: async () => (await import('../demo/demo-command.ts')).demoCommand,
+  },
+  {
+    name: 'server',
+    summary: 'Run one node of a cluster.',
+    load: async () => (await compileEagerly(() => import('./server-command.ts'))).serverCommand,
+  },
+  {
+    name: 'topic create',
+    summary: 'Create a topic.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicCreateCommand,
+  },
+  {
+    name: 'topic list',
+    summary: 'List the topics.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicListCommand,
+  },
+  {
+    name: 'topic describe',
+    summary: 'Show the partitions and settings of a topic.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicDescribeCommand,
+  },
+  {
+    name: 'topic alter',
+    summary: 'Change the settings of a topic, or add partitions.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicAlterCommand,
+  },
+  {
+    name: 'topic delete',
+    summary: 'Delete a topic, or the old records of one partition.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicDeleteCommand,
+  },
+  {
+    name: 'produce',
+    summary: 'Write the lines of standard input as records.',
+    load: async () => (await import('../../client/cli/commands/produce.ts')).produceCommand,
+  },
+  {
+    name: 'consume',
+    summary: 'Print the records of a topic.',
+    load: async () => (await import('../../client/cli/commands/consume.ts')).consumeCommand,
+  },
+  {
+    name: 'group list',
+    summary: 'List the consumer groups.',
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupListCommand,
+  },
+  {
+    name: 'group describe',
+    summary: 'Show the members, offsets and lag of a group.',
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupDescribeCommand,
+  },
+  {
+    name: 'group reset',
+    summary: 'Reset the committed offsets of an empty group.',
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupResetCommand,
+  },
+  {
+    name: 'group delete',
+    summary: 'Delete an empty group and its committed offsets.',
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupDeleteCommand,
+  },
+  {
+    name: 'cluster describe',
+    summary: 'Show the brokers, the voters and the health of all partitions.',
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterDescribeCommand,
+  },
+  {
+    name: 'cluster events',
+    summary: 'Show cluster events, such as elections and ISR changes.',
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterEventsCommand,
+  },
+  {
+    name: 'cluster drain',
+    summary: 'Transfer partition leadership away from a broker before stopping it.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-drain.ts')).clusterDrainCommand,
+  },
+  {
+    name: 'cluster remove',
+    summary: 'Reassign all replicas away from a broker and unregister it.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-remove.ts')).clusterRemoveCommand,
+  },
+  {
+    name: 'cluster elect',
+    summary: 'Elect a new leader for one partition, or for all offline partitions.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-elect.ts')).clusterElectCommand,
+  },
+  {
+    name: 'cluster reassign',
+    summary: 'Reassign the replicas of a partition to other brokers.',
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterReassignCommand,
+  },
+  {
+    name: 'cluster spread',
+    summary: 'Balance replicas across brokers, for example after adding one.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-spread.ts')).clusterSpreadCommand,
+  },
+  {
+    name: 'cluster voters',
+    summary: 'List, add or remove controller voters, or transfer quorum leadership.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-voters.ts')).clusterVotersCommand,
+  },
+  {
+    name: 'cluster recover',
+    summary: 'Rebuild the quorum from one stopped controller after losing a majority.',
+    load: async () => (await import('./recover-command.ts')).clusterRecoverCommand,
+  },
+  {
+    name: 'cluster features',
+    summary: 'Show or upgrade the feature level.',
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterFeaturesCommand,
+  },
+  {
+    name: 'log dump',
+    summary: 'Print the batches or records of one log of a stopped node.',
+    load: async () => (await import('./log-commands.ts')).logDumpCommand,
+  },
+  {
+    name: 'log verify',
+    summary: 'Check the logs of a stopped node for corruption.',
+    load: async () => (await import('./log-commands.ts')).logVerifyCommand,
+  },
+  {
+    name: 'bench produce',
+    summary: 'Measure produce throughput with random records.',
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchProduceCommand,
+  },
+  {
+    name: 'bench consume',
+    summary: 'Measure consume throughput from the start of a topic.',
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchConsumeCommand,
+  },
+  {
+    name: 'bench latency',
+    summary: 'Measure produce latency percentiles at a fixed rate.',
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchLatencyCommand,
+  },
+  {
+    name: 'bench failover',
+    summary: 'Measure write stalls while leaders are killed, stopped and transferred.',
+    load: async () => (await import('./bench-commands.ts')).benchFailoverCommand,
+  },
+  {
+    name: 'bench compare',
+    summary: 'Compare with Kafka and NATS JetStream (install them with "npm run peers").',
+    load: async () => (await import('./bench-commands.ts')).benchCompareCommand,
+  },
+  {
+    name: 'completion',
+    summary: 'Print a shell completion script.',
+    load: async () =>
+      (await import('../../client/cli/commands/completion.ts')).completionCommand(commands),
+  },
+];
+
+/**
+ * Compiles every function in the modules that `load` imports, and keeps all bytecode from then on.
+ * By default V8 compiles on first call and discards unused code. Failover code runs rarely, so
+ * compiling it took almost a third of the nodes' time while producers waited.
+ */
+async function compileEagerly<Module>(load: () => Promise<Module>): Promise<Module> {
+  v8.setFlagsFromString('--no-flush-bytecode');
+  v8.setFlagsFromString('--no-lazy');
+  try {
+    return await load();
+  } finally {
+    v8.setFlagsFromString('--lazy');
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * Loads a node's config. From lowest to highest precedence: defaults, highwater.json, HIGHWATER_*
+ * environment variables, flags. An unknown or invalid setting from any source prevents start-up.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { type CommandContext, UsageError } from '../../client/cli/command.ts';
+import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
+import { type NodeConfig, nodeSettings, parseNodeConfig } from '../../proto/model/node-settings.ts';
+
+const prefix = 'HIGHWATER_';
+/** Variables that configure the CLI and are not node settings. */
+const cliVariables = new Set([
+  'HIGHWATER_BROKERS',
+  'HIGHWATER_CLIENT_TLS_CA',
+  'HIGHWATER_CLIENT_TLS_CERT',
+  'HIGHWATER_CLIENT_TLS_KEY',
+  'HIGHWATER_CONFIG',
+  'HIGHWATER_TOKEN',
+]);
+/**
+ * Matches the variables that Kubernetes injects for a service named `highwater` or `highwater-*`,
+ * such as HIGHWATER_SERVICE_HOST and HIGHWATER_PORT_9092_TCP_ADDR. HIGHWATER_PORT matches only if
+ * its value is a URL.
+ */
+const serviceVariable =
+  /_SERVICE_(HOST|PORT(_\w+)?)=|_PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=|_PORT(_\d+_[A-Z]+)?=[a-z]+:\/\//;
+
+/** Throws a UsageError that lists all invalid settings. */
+export function loadConfig(context: CommandContext): NodeConfig {
+  const values = new Map<string, string>();
+  const file = context.option('config') ?? context.environment['HIGHWATER_CONFIG'];
+  if (file !== undefined) overlay(values, fromFile(file));
+  else if (existsSync('highwater.json')) overlay(values, fromFile('highwater.json'));
+  overlay(values, fromEnvironment(context.environment));
+  for (const setting of nodeSettings) {
+    const value = context.option(setting.name);
+    if (value !== undefined) values.set(setting.name, value);
+  }
+  const parsed = parseNodeConfig(values);
+  const errors = 'errors' in parsed ? parsed.errors : checkAdvertisedAddresses(parsed.config);
+  if ('errors' in parsed || errors.length > 0) throw new UsageError(errors.join('\n'));
+  return parsed.config;
+}
+
+/** A remote client or node that is given a wildcard address would connect to its own machine. */
+function checkAdvertisedAddresses(config: NodeConfig): readonly string[] {
+  if (!config.roles.includes('broker')) return [];
+  const advertised = {
+    'advertised-listen': config.advertisedListen ?? config.listen,
+    'advertised-peer-listen': config.advertisedPeerListen ?? config.peerListen,
+  };
+  return Object.entries(advertised)
+    .filter(([, { host }]) => isWildcardAddress(host))
+    .map(
+      ([name, address]) =>
+        `${name}: cannot advertise the wildcard address ${formatHostPort(address)}; set an address at which this broker can be reached`,
+    );
+}
+
+function overlay(target: Map<string, string>, source: ReadonlyMap<string, string>): void {
+  for (const [name, value] of source) target.set(name, value);
+}
+
+function fromFile(path: string): ReadonlyMap<string, string> {
+  let parsed: unknown;
+  try {
+    // Strip the byte order mark that some editors write. It would be invisible in the error.
+    parsed = JSON.parse(readFileSync(path, 'utf8').replace(/^\uFEFF/, ''));
+  } catch (caught) {
+    const reason = caught instanceof Error ? caught.message : String(caught);
+    throw new UsageError(`cannot read the configuration ${path}: ${reason}`);
+  }
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
+    throw new UsageError(`the configuration ${path} must be a JSON object of settings`);
+  }
+  return new Map(
+    Object.entries(parsed).map(([name, value]) => [name, scalarText(path, name, value)]),
+  );
+}
+
+function scalarText(path: string, name: string, value: unknown): string {
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean')
+    return String(value);
+  throw new UsageError(
+    `invalid setting ${name} in ${path}: expected a string, a number or a boolean`,
+  );
+}
+
+function fromEnvironment(environment: CommandContext['environment']): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const [key, value] of Object.entries(environment)) {
+    if (value === undefined || !key.startsWith(prefix) || cliVariables.has(key)) continue;
+    if (serviceVariable.test(`${key}=${value}`)) continue;
+    found.set(key.slice(prefix.length).toLowerCase().replaceAll('_', '-'), value);
+  }
+  return found;
+}

@@ -1,0 +1,187 @@
+/** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
+
+import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
+import { type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
+import type { NodeView } from '../node-view.ts';
+import { monitorLoopDelay } from './loop-delay.ts';
+import { MetricsRegistry } from './registry.ts';
+import { addReplicationMetrics } from './replication-metrics.ts';
+import type { TrafficStats } from './traffic.ts';
+
+/** One per process however many nodes it hosts, and on real time even if theirs is simulated. */
+let readLoopDelayMs: (() => number) | undefined;
+
+/** The help texts are also the source of the generated metrics reference. */
+export function nodeMetrics(node: NodeView): MetricsRegistry {
+  const registry = new MetricsRegistry();
+  readLoopDelayMs ??= monitorLoopDelay(nodeClock);
+  registry.gauge('highwater_ready', '1 if the node is ready to serve, else 0.', () =>
+    Number(node.isReady()),
+  );
+  addQuorumGauges(registry, node);
+  registry.gauge(
+    'highwater_event_loop_delay_p99_ms',
+    '99th percentile of event-loop delay since the last scrape.',
+    readLoopDelayMs,
+  );
+  registry.gauge('highwater_resident_bytes', 'Resident memory of the process.', () =>
+    process.memoryUsage.rss(),
+  );
+  registry.gauge(
+    'highwater_certificate_expires_seconds',
+    "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
+    () => {
+      const expiresMs = node.certificateExpiresMs();
+      return expiresMs === undefined ? [] : [[{}, expiresMs / 1_000]];
+    },
+  );
+  addTrafficMetrics(registry, node.traffic);
+  addPartitionGauges(registry, node);
+  registry.gauge(
+    'highwater_partitions_semi_sync_degraded',
+    'Partitions led by this node where acks=semi-sync is currently degraded to acks=leader.',
+    () => [...node.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
+  );
+  addReplicationMetrics(registry, node);
+  addDiskGauges(registry, node);
+  addMaintenanceCounters(registry, node);
+  return registry;
+}
+
+function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge(
+    'highwater_active_controller',
+    '1 if this node is the active controller, else 0.',
+    () => Number(node.isActiveController()),
+  );
+  registry.gauge(
+    'highwater_in_touch_with_controllers',
+    '1 if this node is in contact with a majority of the controllers, else 0. While 0, the partition gauges are stale.',
+    () => Number(node.isInTouch()),
+  );
+  // A voter whose directory was wiped still becomes ready as a broker. Only this metric shows that
+  // its vote is missing.
+  registry.gauge(
+    'highwater_voters_silent',
+    'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
+    () => node.unresponsiveVoters(5_000),
+  );
+}
+
+/** A node without logs reports no free-space sample, since 0 would trigger an alert. */
+function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge('highwater_disk_free_bytes', 'Free space on the log disk.', () => {
+    const space = node.maintenance()?.space;
+    return space === undefined ? [] : [[{}, space.freeBytes]];
+  });
+  registry.gauge(
+    'highwater_disk_full',
+    '1 if writes are rejected because the disk is full or would drop below disk-reserve-bytes, else 0.',
+    () => Number(node.maintenance()?.space.isOutOfSpace ?? false),
+  );
+}
+
+function addMaintenanceCounters(registry: MetricsRegistry, node: NodeView): void {
+  const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
+    ['compaction_passes', 'Compaction passes.', 'compactions'],
+    ['compaction_bytes', 'Bytes processed by compaction.', 'compactedBytes'],
+    ['compaction_records_dropped', 'Records removed by compaction.', 'recordsDropped'],
+    ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
+    ['log_damages_found', 'Logs in which the scrubber found corruption.', 'damagesFound'],
+  ];
+  for (const [name, help, key] of rows) {
+    registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);
+  }
+}
+
+function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): void {
+  registry.counter(
+    'highwater_produced_bytes_total',
+    'Bytes accepted from producers.',
+    () => traffic.producedBytes,
+  );
+  registry.counter(
+    'highwater_produced_records_total',
+    'Records accepted from producers.',
+    () => traffic.producedRecords,
+  );
+  registry.counter(
+    'highwater_fetched_bytes_total',
+    'Bytes sent to consumers. Excludes replication.',
+    () => traffic.fetchedBytes,
+  );
+  registry.histogram('highwater_produce_ms', 'Produce request latency in milliseconds.', () => [
+    [{}, traffic.produceMs],
+  ]);
+  registry.histogram(
+    'highwater_request_ms',
+    'Unary request latency in milliseconds, by method. Fetch includes its wait for records.',
+    () =>
+      [...traffic.requestMs]
+        .filter(([, { counts }]) => counts.some((count) => count > 0))
+        .map(([method, latencies]) => [{ method }, latencies]),
+  );
+}
+
+/** These gauges are absent until the node has current metadata, since 0 would look healthy. */
+function addPartitionGauges(registry: MetricsRegistry, node: NodeView): void {
+  const gauge = (name: string, help: string, read: (image: MetadataImage) => number): void =>
+    registry.gauge(name, help, () => {
+      const image = node.image();
+      return image === undefined ? [] : read(image);
+    });
+  const count = (matches: (health: PartitionHealth) => boolean) => (image: MetadataImage) => {
+    let found = 0;
+    for (const health of hostedPartitionHealth(image, node.nodeId)) if (matches(health)) found++;
+    return found;
+  };
+  gauge(
+    'highwater_partitions_led',
+    'Partitions that this node leads.',
+    count((health) => health.isLeader),
+  );
+  gauge(
+    'highwater_partitions_hosted',
+    'Partitions with a replica on this node.',
+    count(() => true),
+  );
+  // Counted cluster-wide, because every node that hosts an offline partition may be down.
+  gauge(
+    'highwater_partitions_offline',
+    'Partitions without a leader, across the whole cluster. Like the other gauges derived from metadata, absent until the node has caught up after start-up.',
+    (image) => image.leaderlessCount,
+  );
+  gauge(
+    'highwater_partitions_under_replicated',
+    'Partitions led by this node whose ISR is smaller than the replication factor.',
+    count((health) => health.isLeader && health.isUnderReplicated),
+  );
+  gauge(
+    'highwater_partitions_under_min_isr',
+    'Partitions led by this node whose ISR is below min.insync.replicas, so acks=all writes are rejected.',
+    count((health) => health.isLeader && health.isUnderMinIsr),
+  );
+}
+
+interface PartitionHealth {
+  readonly isLeader: boolean;
+  readonly isUnderReplicated: boolean;
+  readonly isUnderMinIsr: boolean;
+}
+
+function* hostedPartitionHealth(
+  image: MetadataImage,
+  nodeId: NodeId,
+): IterableIterator<PartitionHealth> {
+  for (const { topic, partition } of partitionsOn(image, nodeId)) {
+    const { leader, isr } = partition;
+    yield {
+      isLeader: leader === nodeId,
+      isUnderReplicated: isUnderReplicated(partition),
+      isUnderMinIsr: isr.length < partitionMinIsr(topic, partition),
+    };
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Renders counters, gauges and histograms in the Prometheus text format. The registry stores no
+ * values: each metric reads its source at scrape time. Metrics and label names are fixed in code,
+ * never taken from client input.
+ */
+export type Labels = Readonly<Record<string, string | number>>;
+
+export type Sample<Value = number> = readonly [Labels, Value];
+
+/** Returns one value, or one per label set. An asynchronous reader must limit its own time. */
+export type GaugeSamples = () => number | readonly Sample[] | Promise<readonly Sample[]>;
+
+/** Per-bucket counts (not cumulative) and the sum of all observed values. */
+export interface HistogramData {
+  readonly bounds: readonly number[];
+  readonly counts: readonly number[];
+  readonly sum: number;
+}
+
+interface Metric {
+  readonly name: string;
+  readonly kind: 'counter' | 'gauge' | 'histogram';
+  readonly help: string;
+  lines(): string[] | Promise<string[]>;
+}
+
+export class MetricsRegistry {
+  readonly #metrics = new Map<string, Metric>();
+  /** Functions that clear the `oncePerScrape` caches. */
+  readonly #cacheResets: (() => void)[] = [];
+
+  counter(name: string, help: string, read: () => number): void {
+    this.#add({ name, kind: 'counter', help, lines: () => [`${name} ${read()}`] });
+  }
+
+  /** `counts` has one more entry than `bounds`, for the `+Inf` bucket. */
+  histogram(name: string, help: string, read: () => readonly Sample<HistogramData>[]): void {
+    const lines = (): string[] => read().flatMap((sample) => histogramLines(name, sample));
+    this.#add({ name, kind: 'histogram', help, lines });
+  }
+
+  gauge(name: string, help: string, samples: GaugeSamples): void {
+    this.#add({
+      name,
+      kind: 'gauge',
+      help,
+      lines: async () => {
+        const read = await samples();
+        if (typeof read === 'number') return [`${name} ${read}`];
+        return read.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
+      },
+    });
+  }
+
+  /**
+   * Memoizes `read` for one scrape, so that several metrics can share an expensive computation.
+   * Metrics must call the returned function before their first `await`.
+   */
+  oncePerScrape<Value extends object>(read: () => Value): () => Value {
+    let value: Value | undefined;
+    this.#cacheResets.push(() => {
+      value = undefined;
+    });
+    return () => {
+      value ??= read();
+      return value;
+    };
+  }
+
+  /** Renders all metrics in registration order. */
+  async render(): Promise<string> {
+    const blocks = Array.from(this.#metrics.values(), async (metric) =>
+      [
+        `# HELP ${metric.name} ${metric.help}`,
+        `# TYPE ${metric.name} ${metric.kind}`,
+        ...(await metric.lines()),
+      ].join('\n'),
+    );
+    for (const reset of this.#cacheResets) reset();
+    return `${(await Promise.all(blocks)).join('\n')}\n`;
+  }
+
+  /** Lists the metrics for the generated reference page. */
+  describe(): readonly {
+    readonly name: string;
+    readonly kind: string;
+    readonly help: string;
+  }[] {
+    return Array.from(this.#metrics.values(), ({ name, kind, help }) => ({
+      name,
+      kind,
+      help,
+    }));
+  }
+
+  #add(metric: Metric): void {
+    if (this.#metrics.has(metric.name))
+      throw new Error(`metric ${metric.name} is registered twice`);
+    this.#metrics.set(metric.name, metric);
+  }
+}
+
+function histogramLines(
+  name: string,
+  [labels, { bounds, counts, sum }]: Sample<HistogramData>,
+): string[] {
+  let cumulative = 0;
+  const buckets = counts.map((count, index) => {
+    cumulative += count;
+    return `${name}_bucket${formatLabels({ ...labels, le: bounds[index] ?? '+Inf' })} ${cumulative}`;
+  });
+  const suffix = formatLabels(labels);
+  return [...buckets, `${name}_sum${suffix} ${sum}`, `${name}_count${suffix} ${cumulative}`];
+}
+
+function formatLabels(labels: Labels): string {
+  const pairs = Object.entries(labels).map(
+    ([key, value]) => `${key}="${escapeLabelValue(String(value))}"`,
+  );
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
+}
+
+function escapeLabelValue(text: string): string {
+  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n').replaceAll('"', '\\"');
+}

@@ -1,0 +1,217 @@
+/**
+ * Carries messages from local replicas to the controllers: ISR proposals, resignations, leadership
+ * transfers and election reports. Messages from one event-loop tick are batched, so a broker with
+ * thousands of partitions sends a few requests, not thousands.
+ *
+ * An election report is repeated until the election is decided, because it may have reached a
+ * controller that is no longer active (rule 6.5). Repeats skip a controller that has not yet
+ * acknowledged earlier reports; with many elections, they alone could keep it from deciding any.
+ */
+import type {
+  PartitionProposal,
+  PromiseAnswer,
+} from '../../proto/generated/highwater/peer/v1/control.ts';
+import { controlMethods } from '../../proto/link/control-methods.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import {
+  type BrokerEpoch,
+  type LeaderEpoch,
+  leaderEpoch,
+  offset,
+} from '../../proto/model/offset.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { epochAt } from '../storage/core/epoch-history.ts';
+import type { IsrProposal, SendElectionReport } from './core/effects.ts';
+import { proposalReason } from './core/proposals.ts';
+import { LagMeter } from './lag-measurement.ts';
+import {
+  type ControllerChannelOptions,
+  ProposalQueue,
+  requestTimeoutMs,
+} from './leader/proposal-queue.ts';
+import type { Replica } from './replica.ts';
+import type { ReplicaLog } from './replica-log.ts';
+
+/** How long a proposal waits for the lag in bytes, which only goes into the event journal. */
+const lagTimeoutMs = 50;
+const repeatIntervalMs = 250;
+/** Well below the size limit of a repeated protobuf field. */
+const maxReportsPerRequest = 5_000;
+
+export class ControllerChannel {
+  readonly #options: ControllerChannelOptions;
+  readonly #proposals: ProposalQueue;
+  #newReports: PromiseAnswer[] = [];
+  #repeatedReports: PromiseAnswer[] = [];
+  /** The number of unacknowledged report requests for each controller. */
+  readonly #inFlight = new Map<NodeId, number>();
+  readonly #openElections = new Map<Replica, LeaderEpoch>();
+  readonly #lagMeter: LagMeter;
+  readonly #schedule: () => void;
+  #isRepeatScheduled = false;
+  #isClosed = false;
+
+  constructor(options: ControllerChannelOptions) {
+    this.#options = options;
+    this.#proposals = new ProposalQueue(options);
+    this.#lagMeter = new LagMeter(options.clock, lagTimeoutMs);
+    this.#schedule = oncePerTick(options.clock, () => this.#flush());
+  }
+
+  propose(replica: Replica, proposal: IsrProposal): void {
+    const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = proposal;
+    const { reason, evidence, removedAt } = proposalReason(replica.state, proposal);
+    const base = this.#baseProposal(replica, leaderEpoch);
+    this.#lagMeter.measure(replica.log, removedAt, (measured) => {
+      const bytes = Array.from(
+        measured,
+        ([node, sum]) => [`behindBytes.${node}`, `${sum}`] as const,
+      );
+      const wire: PartitionProposal = {
+        ...base,
+        reason,
+        evidence: new Map([...evidence, ...bytes]),
+        partitionEpoch,
+        isr,
+        semiSync: semiSync === 'keep' ? 'unspecified' : semiSync,
+        semiSyncReplicas,
+        offeredTo,
+      };
+      this.#proposals.add({ replica, wire, proposal: proposal.proposal });
+    });
+  }
+
+  resign(replica: Replica, leaderEpoch: LeaderEpoch): void {
+    this.#proposals.add({
+      replica,
+      wire: { ...this.#baseProposal(replica, leaderEpoch), resigns: true },
+      proposal: undefined,
+    });
+  }
+
+  transferReady(replica: Replica, successor: NodeId, leaderEpoch: LeaderEpoch): void {
+    this.#proposals.add({
+      replica,
+      wire: { ...this.#baseProposal(replica, leaderEpoch), handedOverTo: successor },
+      proposal: undefined,
+    });
+  }
+
+  sendElectionReport(replica: Replica, report: SendElectionReport): void {
+    const { leaderEpoch } = report;
+    const { topicId, partition, log } = replica;
+    // A proposal from before a repair may have put this replica in the ISR, which clears
+    // `isSuspect` in the core. The damage marker stays until the log is really refilled.
+    const suspect = report.isSuspect || log.isDamaged;
+    const { verifiedEpoch, storedEnd } = log.isDamaged ? intactPosition(log, report) : report;
+    // Only unclean elections compare the epoch of the last record.
+    const last = log.history.findLast(({ startOffset }) => startOffset < storedEnd);
+    const isRepeated = this.#openElections.get(replica) === leaderEpoch;
+    (isRepeated ? this.#repeatedReports : this.#newReports).push({
+      topicId,
+      partition,
+      leaderEpoch,
+      verifiedEpoch,
+      storedEnd,
+      lastEpoch: last?.epoch,
+      lastEpochStart: last?.startOffset,
+      logStart: log.startOffset,
+      suspect,
+    });
+    this.#openElections.set(replica, leaderEpoch);
+    this.#schedule();
+    this.#scheduleRepeat();
+  }
+
+  /** Resends what only the previous active controller may have known. */
+  activeChanged(): void {
+    this.#repeatReports();
+    this.#proposals.activeChanged();
+  }
+
+  close(): void {
+    this.#proposals.close();
+    this.#isClosed = true;
+  }
+
+  #baseProposal(replica: Replica, leaderEpoch: LeaderEpoch): PartitionProposal {
+    const { topicId, partition, state } = replica;
+    return {
+      topicId,
+      partition,
+      leaderEpoch,
+      partitionEpoch: state.metadata?.partitionEpoch ?? (0 as PartitionProposal['partitionEpoch']),
+      isr: [],
+      semiSync: 'unspecified',
+      reason: '',
+      evidence: new Map(),
+      semiSyncReplicas: 0,
+      resigns: false,
+    };
+  }
+
+  #flush(): void {
+    const [reports, repeated] = [this.#newReports, this.#repeatedReports];
+    this.#newReports = [];
+    this.#repeatedReports = [];
+    const epoch = this.#options.brokerEpoch();
+    if (this.#isClosed || epoch === undefined) return;
+    // Standbys get the reports too, so that one taking over mid-election already has them.
+    for (const controller of this.#options.links.nodeIds) {
+      const isIdle = !this.#inFlight.has(controller);
+      this.#sendReports(controller, epoch, isIdle ? [...reports, ...repeated] : reports);
+    }
+  }
+
+  #sendReports(controller: NodeId, brokerEpoch: BrokerEpoch, all: readonly PromiseAnswer[]): void {
+    const { nodeId, links } = this.#options;
+    for (let i = 0; i < all.length; i += maxReportsPerRequest) {
+      const reports = all.slice(i, i + maxReportsPerRequest);
+      const message = { nodeId, brokerEpoch, answers: reports };
+      this.#inFlight.set(controller, (this.#inFlight.get(controller) ?? 0) + 1);
+      // Failures are ignored because the reports are repeated anyway.
+      links
+        .call(controller, controlMethods.promiseAnswers, message, requestTimeoutMs)
+        .catch(() => undefined)
+        .finally(() => this.#onReportsDone(controller));
+    }
+  }
+
+  #onReportsDone(controller: NodeId): void {
+    const remaining = (this.#inFlight.get(controller) ?? 0) - 1;
+    if (remaining > 0) this.#inFlight.set(controller, remaining);
+    else this.#inFlight.delete(controller);
+  }
+
+  #scheduleRepeat(): void {
+    if (this.#isRepeatScheduled) return;
+    this.#isRepeatScheduled = true;
+    this.#options.clock.after(repeatIntervalMs, () => {
+      this.#isRepeatScheduled = false;
+      this.#repeatReports();
+    });
+  }
+
+  #repeatReports(): void {
+    for (const [replica, epoch] of [...this.#openElections]) {
+      const { metadata, role } = replica.state;
+      const isOpen =
+        metadata?.leader === undefined &&
+        metadata?.leaderEpoch === epoch &&
+        role.kind !== 'stopped';
+      if (isOpen && !this.#isClosed)
+        replica.step({ kind: 'repeat-election-report', leaderEpoch: epoch });
+      else this.#openElections.delete(replica);
+    }
+  }
+}
+
+type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;
+
+/** Limits a damaged replica's election report to the intact part of its log (rules 6.5, 6.6). */
+function intactPosition(log: ReplicaLog, { verifiedEpoch, storedEnd }: LogPosition): LogPosition {
+  const end = offset(Math.min(storedEnd, log.intactEnd));
+  // An epoch whose start is lost is no longer verified, or this remnant would beat a longer log.
+  const reached = epochAt(log.history, end) ?? leaderEpoch(0);
+  return { verifiedEpoch: reached < verifiedEpoch ? reached : verifiedEpoch, storedEnd: end };
+}

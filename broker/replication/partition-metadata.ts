@@ -1,0 +1,134 @@
+/** Derives the inputs of a replica and the configuration of its log from the metadata image. */
+import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import {
+  isLeaving,
+  isServing,
+  mayJoinIsr,
+  partitionMinIsr,
+  partitionSemiSyncReplicas,
+} from '../../proto/metadata/eligibility.ts';
+import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import { brokerEpoch } from '../../proto/model/offset.ts';
+import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
+import type { LogKey } from '../storage/log-key.ts';
+import type { PartitionMetadata, PartitionSettings, ReplicaMetadata } from './core/metadata.ts';
+
+export function toLogKey({ topic, partition }: HostedPartition): LogKey {
+  return { topicId: topic.topicId, partition: partition.partition };
+}
+
+/** Converts a partition's committed state to the form that the core takes. */
+export function partitionMetadata(
+  image: MetadataImage,
+  topic: TopicImage,
+  state: PartitionState,
+): PartitionMetadata {
+  return {
+    leader: state.leader,
+    leaderEpoch: state.leaderEpoch,
+    partitionEpoch: state.partitionEpoch,
+    replicas: sharedReplicas(image, { topic, partition: state }),
+    isr: state.isr,
+    elr: state.elr,
+    semiSyncMembers: state.semiSyncMembers,
+    semiSyncReplicas: state.semiSyncReplicas,
+    uncleanEpoch: state.uncleanEpoch,
+    settings: sharedSettings(topic, state),
+  };
+}
+
+/**
+ * Equal settings and replica lists are shared between partitions. Losing a broker updates thousands
+ * of partitions in one tick, and both objects are read for every batch.
+ */
+const lastSettings = new WeakMap<TopicImage['settings'], PartitionSettings>();
+const lastReplicas = new WeakMap<readonly NodeId[], readonly ReplicaMetadata[]>();
+
+function sharedSettings(topic: TopicImage, state: PartitionState): PartitionSettings {
+  const { settings } = topic;
+  const minInsyncReplicas = partitionMinIsr(topic, state);
+  const semiSyncReplicas = partitionSemiSyncReplicas(topic, state);
+  const last = lastSettings.get(settings);
+  if (last?.minInsyncReplicas === minInsyncReplicas && last.semiSyncReplicas === semiSyncReplicas)
+    return last;
+  const built = {
+    minInsyncReplicas,
+    semiSyncReplicas,
+    semiSyncTimeoutMs: settings.semiSyncTimeoutMs,
+    semiSyncOnTimeout: settings.semiSyncOnTimeout,
+    maxLagTimeMs: settings.maxLagTimeMs,
+    isCompacted: settings.compacts,
+  };
+  lastSettings.set(settings, built);
+  return built;
+}
+
+function sharedReplicas(image: MetadataImage, hosted: HostedPartition): readonly ReplicaMetadata[] {
+  const { replicas } = hosted.partition;
+  const built = replicas.map((node) => replicaMetadata(image, hosted, node));
+  const last = lastReplicas.get(replicas);
+  const isSame = last?.every(
+    ({ brokerEpoch: epoch, isEligible, isLeaving: leaves }, index) =>
+      epoch === built[index]?.brokerEpoch &&
+      isEligible === built[index].isEligible &&
+      leaves === built[index].isLeaving,
+  );
+  if (last !== undefined && isSame === true) return last;
+  lastReplicas.set(replicas, built);
+  return built;
+}
+
+/** An unregistered broker gets epoch 0, which matches no incarnation. */
+function replicaMetadata(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  node: NodeId,
+): ReplicaMetadata {
+  const broker = image.brokers.get(node);
+  return {
+    nodeId: node,
+    brokerEpoch: broker?.brokerEpoch ?? brokerEpoch(0),
+    isEligible: mayJoinIsr(image, hosted, node),
+    isLeaving: isLeaving(hosted.partition, node),
+  };
+}
+
+/** True if a broker's epoch or serving state changed. Ignores the ever-changing storage stamps. */
+export function brokersDiffer(before: MetadataImage, after: MetadataImage): boolean {
+  return after.brokers
+    .changesSince(before.brokers)
+    .some(
+      ({ key, before: previous, after: current }) =>
+        isServing(before, key) !== isServing(after, key) ||
+        previous?.brokerEpoch !== current?.brokerEpoch,
+    );
+}
+
+const logConfigs = new WeakMap<TopicImage['settings'], LogConfig>();
+
+/** Returns the log configuration of a topic, as one object shared by all of its logs. */
+export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
+  if (topic === undefined) return defaultLogConfig;
+  const config = logConfigs.get(topic.settings) ?? makeLogConfig(topic);
+  logConfigs.set(topic.settings, config);
+  return config;
+}
+
+function makeLogConfig({ settings }: TopicImage): LogConfig {
+  return {
+    flush: settings.flush,
+    segmentBytes: settings.segmentBytes,
+    segmentMs: settings.segmentMs,
+    retentionMs: (settings.deletes ? settings.retentionMs : undefined) ?? -1,
+    retentionBytes: (settings.deletes ? settings.retentionBytes : undefined) ?? -1,
+    producerExpiryMs: defaultLogConfig.producerExpiryMs,
+    compaction: settings.compacts
+      ? {
+          minDirtyRatio: settings.minDirtyRatio,
+          minLagMs: settings.minCompactionLagMs,
+          deleteRetentionMs: settings.deleteRetentionMs,
+        }
+      : undefined,
+  };
+}

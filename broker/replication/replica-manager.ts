@@ -1,0 +1,318 @@
+/**
+ * Owns the replicas on this broker and keeps them in line with the metadata image.
+ *
+ * Open replicas receive new metadata synchronously, because applying "no leader" must fence the old
+ * leader at once (rule 6.5). Logs are created and removed asynchronously, in metadata order.
+ *
+ * A log is deleted only if this process saw its topic deleted or its replica reassigned. Unknown
+ * logs from an earlier process, and logs forgotten by a recovered quorum, are quarantined (rule
+ * 6.14).
+ */
+import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import {
+  type HostedPartition,
+  type MetadataImage,
+  partitionsOn,
+  type TopicImage,
+} from '../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
+import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import { inSlices } from '../../proto/runtime/time-slicing.ts';
+import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
+import { FormerReplicas } from './former-replicas.ts';
+import { LeaderRefresher, type LeaderRefresherOptions } from './leader/leader-refresher.ts';
+import { hasRepairSource, LogMaintenance } from './log-maintenance.ts';
+import { LogProvisioner } from './log-provisioner.ts';
+import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
+import {
+  brokersDiffer,
+  partitionMetadata,
+  toLogKey,
+  topicLogConfig,
+} from './partition-metadata.ts';
+import { RepairTracker, ReplicaRepair, repairTarget } from './replica-repair.ts';
+
+export interface ReplicaManagerOptions
+  extends ReplicaHost,
+    Pick<LeaderRefresherOptions, 'refreshBatchSize'> {
+  readonly logs: LogDirectory;
+  readonly logger: Logger;
+}
+
+export class ReplicaManager {
+  readonly #options: ReplicaManagerOptions;
+  readonly #drivers = new Map<string, PartitionDriver>();
+  #image: MetadataImage | undefined;
+  /** True if the last image came from a recovered quorum, so what it lacks was not deleted. */
+  #isAfterQuorumLoss = false;
+  readonly maintenance: LogMaintenance;
+  readonly #repair: ReplicaRepair;
+  readonly #repairTracker: RepairTracker;
+  readonly #former: FormerReplicas;
+  readonly #provisioner: LogProvisioner;
+  readonly #refresher: LeaderRefresher;
+  /** The tail of the serial queue of tasks that open, repair and remove logs. */
+  #work: Promise<void> = Promise.resolve();
+  readonly #onUnhealthy = (driver: PartitionDriver): void => this.maintenance.markUnhealthy(driver);
+
+  constructor(options: ReplicaManagerOptions) {
+    this.#options = options;
+    this.#repair = new ReplicaRepair(options.nodeId);
+    this.#repairTracker = new RepairTracker(options.logs, options.node.clock, (replica) =>
+      this.#refresh(replica),
+    );
+    const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys));
+    this.#former = new FormerReplicas(open);
+    this.#provisioner = new LogProvisioner(options, open);
+    this.#refresher = new LeaderRefresher(options, (driver) => this.#refresh(driver));
+    this.maintenance = new LogMaintenance({
+      logs: options.logs,
+      clock: options.node.clock,
+      logger: options.logger,
+      hosted: this,
+      onDamage: (driver, damage) => this.#enqueue(() => this.#onCorruption(driver, damage)),
+      onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
+    });
+  }
+
+  find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined {
+    return this.#drivers.get(logName({ topicId, partition }));
+  }
+
+  replicas(): IterableIterator<PartitionDriver> {
+    return this.#drivers.values();
+  }
+
+  /** Opens the assigned replicas. `image` must contain this broker's registration. */
+  async start(image: MetadataImage): Promise<void> {
+    this.#image = image;
+    this.#former.addEarlierProcess(image, this.#options.nodeId);
+    const assigned = Array.from(partitionsOn(image, this.#options.nodeId), toLogKey);
+    const quarantined = this.#provisioner.quarantineUnassigned(
+      assigned,
+      () => this.#image === undefined,
+    );
+    const opened = quarantined.then(() => this.#open(assigned));
+    // Shutdown must wait for this like any other task before it closes the logs.
+    this.#work = opened.catch(() => undefined);
+    await opened;
+    await this.settled();
+    // Catching up may load thousands of idle logs. Joining ISRs before that would stall writes.
+    await this.#options.logs.whenLoadQueueDrained();
+    this.maintenance.start();
+  }
+
+  /** Applies the next metadata image to the local replicas. */
+  apply(image: MetadataImage): void {
+    const before = this.#image;
+    if (before === undefined) return;
+    this.#image = image;
+    this.#isAfterQuorumLoss = spansQuorumRecovery(before, image);
+    const added: LogKey[] = [];
+    for (const { before: previous, after: topic } of image.topics.changesSince(before.topics)) {
+      if (topic !== undefined) {
+        if (previous?.config !== topic.config) this.#configure(topic);
+        this.#applyTopic(previous, topic, added);
+      } else if (previous !== undefined) this.#dropTopic(previous);
+    }
+    if (brokersDiffer(before, image)) this.#refresher.onBrokersChanged(this.replicas());
+    if (added.length > 0) this.#enqueue(() => this.#open(added));
+  }
+
+  /** Notifies every replica that the broker lease was granted or has expired. */
+  leaseChanged(isHeld: boolean): void {
+    for (const driver of this.#drivers.values()) driver.step({ kind: 'lease', isHeld });
+  }
+
+  /** Resolves when all currently queued tasks have finished. */
+  settled(): Promise<void> {
+    return this.#work;
+  }
+
+  stop(): void {
+    this.maintenance.stop();
+    // Prevents queued tasks from opening replicas that would never be stopped.
+    this.#image = undefined;
+    for (const driver of this.#drivers.values()) driver.step({ kind: 'stop' });
+  }
+
+  #applyTopic(previous: TopicImage | undefined, topic: TopicImage, added: LogKey[]): void {
+    const { nodeId } = this.#options;
+    const { topicId } = topic;
+    const removed: LogKey[] = [];
+    const changes =
+      previous === undefined
+        ? topic.partitions.values().map((after) => ({ before: undefined, after }))
+        : topic.partitions.changesSince(previous.partitions);
+    for (const { before, after: partition } of changes) {
+      // The replica was reassigned, or a recovered quorum has forgotten the partition.
+      if (partition?.replicas.includes(nodeId) !== true) {
+        // Its log can exist without a driver, while it waits for repair.
+        if (before?.replicas.includes(nodeId))
+          removed.push({ topicId, partition: before.partition });
+        continue;
+      }
+      const key = { topicId, partition: partition.partition };
+      const driver = this.find(topicId, key.partition);
+      if (driver === undefined) added.push(key);
+      else {
+        if (this.#needsRepair(driver, { topic, partition })) {
+          this.#close(driver);
+          added.push(key);
+        }
+        // Update even a replica that was just closed: it must resign if it was elected.
+        this.#applyMetadata(driver, topic, partition);
+      }
+    }
+    this.#drop(removed);
+  }
+
+  #applyMetadata(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): void {
+    if (this.#image === undefined) return;
+    driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
+    driver.applyAssignment(partition);
+    this.#repair.onMetadata(driver, { topic, partition });
+    if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
+    if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;
+    // The marker is cleared in memory at once, so the next image does not trigger another repair.
+    driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
+  }
+
+  /** True if the replica must be closed so that its log can be repaired. */
+  #needsRepair(driver: PartitionDriver, hosted: HostedPartition): boolean {
+    if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return false;
+    const log = this.#options.logs.get(driver);
+    return log !== undefined && this.#repair.decide(repairTarget(log, hosted)) !== 'open';
+  }
+
+  #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
+    driver.step({ kind });
+    this.#former.add(driver);
+    this.#drivers.delete(logName(driver));
+  }
+
+  /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
+  async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
+    const { topicId, partition } = driver;
+    const hasOthers = hasRepairSource(driver);
+    this.#options.logger.error(
+      'log-damaged',
+      hasOthers
+        ? 'Found corruption in a log; the affected records will be copied from another replica.'
+        : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
+      { topicId, partition, ...damage },
+    );
+    if (!hasOthers) return driver.log.corruptFiles.requeue(damage.path);
+    if (this.find(topicId, partition) !== driver) return;
+    // Do this first, or the end of an earlier refill could clear the new marker.
+    this.#repair.forget({ key: driver });
+    await driver.log.markDamage(damage.at);
+    await this.#replace(driver);
+  }
+
+  /** Reopens a replica whose log had failed, typically on a full disk. */
+  async #reopen(driver: PartitionDriver): Promise<void> {
+    const { topicId, partition } = driver;
+    const log = this.#options.logs.get(driver);
+    if (log === undefined || this.find(topicId, partition) !== driver) return;
+    await log.flush().catch(() => undefined);
+    // Some accepted batches are still not stored. The next health check tries again.
+    if (log.storedEnd !== log.logEndOffset) return;
+    await this.#replace(driver);
+    const fields = { topicId, partition, logEndOffset: log.logEndOffset };
+    this.#options.logger.info('log-reopened', 'Reopened a replica whose log had failed.', fields);
+  }
+
+  async #replace(driver: PartitionDriver): Promise<void> {
+    this.#close(driver);
+    await this.#open([{ topicId: driver.topicId, partition: driver.partition }]);
+  }
+
+  /** Reapplies the current metadata, unless the replica has been closed or replaced. */
+  #refresh(driver: PartitionDriver): void {
+    const assignment = this.#drivers.get(logName(driver)) === driver && this.#assignment(driver);
+    if (assignment) this.#applyMetadata(driver, assignment.topic, assignment.partition);
+  }
+
+  #configure(topic: TopicImage): void {
+    for (const partition of topic.partitions.values()) {
+      const driver = this.find(topic.topicId, partition.partition);
+      if (driver === undefined) continue;
+      driver.log.configure(topicLogConfig(topic));
+      this.maintenance.scheduleRetention(driver);
+      this.#applyMetadata(driver, topic, partition);
+    }
+  }
+
+  #dropTopic({ topicId, partitions }: TopicImage): void {
+    const local = partitions
+      .values()
+      .filter(({ replicas }) => replicas.includes(this.#options.nodeId));
+    this.#drop(local.map(({ partition }) => ({ topicId, partition })));
+  }
+
+  /** Closes replicas that are no longer assigned here and removes their logs, open or not. */
+  #drop(keys: readonly LogKey[]): void {
+    if (keys.length === 0) return;
+    for (const key of keys) {
+      this.#repair.forget({ key });
+      const driver = this.find(key.topicId, key.partition);
+      if (driver !== undefined) this.#close(driver, 'stop');
+      this.#former.forget(key);
+    }
+    this.#enqueue(
+      this.#provisioner.planRemoval(keys, this.#isAfterQuorumLoss ? 'quarantine' : 'delete'),
+    );
+  }
+
+  /** Opens those replicas that are still assigned here, creating or repairing logs as needed. */
+  async #open(keys: readonly LogKey[]): Promise<void> {
+    const { logs } = this.#options;
+    const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
+    if (missing.length > 0) await this.#provisioner.create(missing);
+    for await (const key of inSlices(keys, this.#options.node.clock)) {
+      const assignment = this.#assignment(key);
+      const log = assignment && logs.get(key);
+      if (log === undefined || assignment === undefined || this.#former.isChanging(key)) continue;
+      if (this.find(key.topicId, key.partition) !== undefined) continue;
+      const replica = repairTarget(log, assignment);
+      const verdict = this.#repair.decide(replica);
+      if (verdict === 'wait') continue;
+      if (verdict === 'truncate') {
+        this.#repairTracker.beforeTruncation(log);
+        await this.#repair.truncate(replica);
+      }
+      const latest = verdict === 'truncate' ? this.#assignment(key) : assignment;
+      if (latest !== undefined) this.#createDriver(log, latest);
+    }
+  }
+
+  /** The partition's current metadata, if it is assigned here and no old log is being removed. */
+  #assignment(key: LogKey): HostedPartition | undefined {
+    const topic = this.#image?.topics.get(key.topicId);
+    const partition = topic?.partitions.get(key.partition);
+    const isHere = partition?.replicas.includes(this.#options.nodeId) === true;
+    if (topic === undefined || !isHere || this.#provisioner.isRemoving(key)) return undefined;
+    return { topic, partition };
+  }
+
+  #createDriver(log: PartitionLog, { topic, partition }: HostedPartition): void {
+    log.configure(topicLogConfig(topic));
+    this.#repair.onOpened(repairTarget(log, { topic, partition }));
+    const inherited = this.#former.takeInherited(log.key);
+    const driver = new PartitionDriver(this.#options, log, partition, inherited, this.#onUnhealthy);
+    this.#drivers.set(logName(log.key), driver);
+    this.#applyMetadata(driver, topic, partition);
+  }
+
+  #enqueue(work: () => Promise<unknown>): void {
+    this.#work = this.#work.then(work).then(
+      () => undefined,
+      (error: unknown) => this.#options.node.fail(error),
+    );
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * The services that all replicas of a broker share: replication streams, the controller channel,
+ * the tick timer and event logging. Only replicas that ask for ticks get them, so idle partitions
+ * cost nothing.
+ */
+import type { TopicId } from '../../proto/model/ids.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
+import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
+import type { LogFailure } from '../storage/log/partition-log.ts';
+import type { ControllerChannel } from './controller-channel.ts';
+import type { PartitionEvent } from './core/effects.ts';
+import type { PartitionDriver, ReplicaNode } from './partition-driver.ts';
+
+export interface ReplicaRuntimeOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly streams: ReplicaNode['streams'];
+  readonly controller: Omit<ControllerChannel, 'activeChanged'>;
+  /** Resolves a topic ID for log messages. */
+  topicName(topicId: TopicId): string | undefined;
+  checkLease(): void;
+  onFailure(error: unknown): void;
+}
+
+const tickMs = 25;
+/** Ticking many replicas is slow. The next tick waits this multiple of the last one's duration. */
+const pauseFactor = 4;
+const maxTickMs = 200;
+
+export class ReplicaRuntime implements ReplicaNode {
+  readonly clock: Clock;
+  readonly streams: ReplicaNode['streams'];
+  readonly controller: Omit<ControllerChannel, 'activeChanged'>;
+  readonly #options: ReplicaRuntimeOptions;
+  /** Rate-limited because one incident can affect thousands of partitions. */
+  readonly #eventLogger: RateLimitedLogger;
+  readonly #ticking = new Set<PartitionDriver>();
+  #lastTickMs = 0;
+  #waitMs = tickMs;
+  #isTicking = false;
+
+  constructor(options: ReplicaRuntimeOptions) {
+    this.#options = options;
+    this.clock = options.clock;
+    this.#eventLogger = new RateLimitedLogger(options.logger, options.clock, {
+      windowMs: 1_000,
+      burst: 10,
+      overflow: 'summarize',
+    });
+    this.streams = options.streams;
+    this.controller = options.controller;
+  }
+
+  /** Call this after the replicas have stopped. */
+  close(): void {
+    this.#eventLogger.close();
+    this.streams.close();
+    this.controller.close();
+  }
+
+  record(replica: PartitionDriver, event: PartitionEvent): void {
+    const { event: name, ...evidence } = event;
+    const fields = { ...this.#logFields(replica), ...evidence };
+    const message = eventMessages[name];
+    const isDataLoss = name === 'committed-records-truncated' || name === 'log-discarded';
+    if (name === 'halted') this.#options.logger.error(name, message, fields);
+    else if (isDataLoss) this.#eventLogger.warn(name, message, fields);
+    else this.#eventLogger.info(name, message, fields);
+  }
+
+  logFailed(replica: PartitionDriver, failure: LogFailure): void {
+    const { code, logEndOffset, cause } = failure;
+    const fields = { ...this.#logFields(replica), code, logEndOffset };
+    // A full disk is logged for every partition, and its stack trace would explain nothing.
+    const isFull = code === 'DISK_FULL';
+    this.#options.logger.error(
+      'log-failed',
+      isFull
+        ? 'The disk is full. The replica is offline until space is freed.'
+        : 'A partition log failed and its replica is offline. If it does not recover by itself, restart this node to repair it.',
+      isFull ? fields : { ...fields, error: cause },
+    );
+  }
+
+  checkLease(): void {
+    this.#options.checkLease();
+  }
+
+  fail(error: unknown): void {
+    this.#options.onFailure(error);
+  }
+
+  requestTicks(replica: PartitionDriver): void {
+    this.#ticking.add(replica);
+    if (this.#isTicking) return;
+    this.#isTicking = true;
+    this.#waitMs = tickMs;
+    this.#lastTickMs = this.clock.now();
+    this.#scheduleTick();
+  }
+
+  #logFields({ topicId, partition }: PartitionDriver): LogFields {
+    return { topic: this.#options.topicName(topicId), topicId, partition };
+  }
+
+  #scheduleTick(): void {
+    this.clock.after(this.#waitMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    const nowMs = this.clock.now();
+    // Cap the elapsed time, so that a stall of this process is not counted as lag (rule B3.6).
+    const ableToServeMs = Math.min(nowMs - this.#lastTickMs, 2 * this.#waitMs);
+    this.#lastTickMs = nowMs;
+    for (const replica of this.#ticking) {
+      if (!replica.tick(nowMs, ableToServeMs)) this.#ticking.delete(replica);
+    }
+    const pauseMs = pauseFactor * (this.clock.now() - nowMs);
+    this.#waitMs = Math.min(Math.max(tickMs, pauseMs), maxTickMs);
+    this.#isTicking = this.#ticking.size > 0;
+    if (this.#isTicking) this.#scheduleTick();
+  }
+}
+
+const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
+  'became-leader': 'This broker is now the partition leader.',
+  'stepped-down': 'This broker is no longer the partition leader.',
+  'may-not-lead':
+    'Cannot resume leading this epoch after a restart or a log failure; requesting a new election.',
+  electing: 'A leader election has started; this replica has reported its log position.',
+  following: 'This replica is now a follower.',
+  truncated: 'Truncating the log to the point where it diverges from the leader.',
+  'committed-records-truncated':
+    'Truncating below the high watermark: committed records were lost in an unclean election. A copy is saved under kept/ in the data directory.',
+  'compacted-log-recopied':
+    'Copying this compacted log again, because it may differ from the leader after an unclean election. The old log is saved under kept/ in the data directory.',
+  'log-discarded':
+    'Discarding a log that predates an unclean election, without keeping a copy. It may hold acknowledged records that were lost, but the leader has since deleted all of its offsets.',
+  'isr-shrink-proposed': 'Proposing to remove lagging followers from the ISR.',
+  'leadership-offered':
+    'Followers cannot reach this leader; offering leadership to another ISR member.',
+  'isr-expand-proposed': 'Proposing to add caught-up followers to the ISR.',
+  'isr-changed': 'The ISR or the semi-sync set has changed.',
+  'semi-sync-degraded':
+    'Too few replicas stored a write within the semi-sync timeout; treating acks=semi-sync as acks=leader.',
+  'semi-sync-recovered': 'Enough replicas have caught up; acks=semi-sync is no longer degraded.',
+  halted:
+    'Stopped this replica: following the leader would truncate committed records, although there was no unclean election.',
+};

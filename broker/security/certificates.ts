@@ -1,0 +1,165 @@
+/**
+ * Loads and reloads a node's TLS files. New connections use the latest certificates; existing
+ * connections stay open.
+ *
+ * The certificate, key and CA in use always match. Operators replace the files one at a time, so a
+ * mismatched set is ignored until a later reload finds it complete.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { checkChain } from '../../proto/link/node/certificate-checks.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { isLoopback } from '../../proto/model/host-port.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import {
+  type ReloadableTls,
+  type ServerTls,
+  validateCaCertificate,
+} from '../../proto/runtime/node/tls.ts';
+import { checkClientHost, checkNodeCertificate } from './certificate-check.ts';
+import { type CertificatePath, earliestExpiryMs, findCertificatePath } from './certificate-path.ts';
+import { type Reloadable, reloadable } from './reloadable.ts';
+
+export interface Certificates {
+  readonly certificate: Buffer;
+  readonly key: Buffer;
+  /** The CA bundle from `tls-ca`. Without it, nodes do not authenticate each other. */
+  readonly authority: Buffer | undefined;
+  /** The earliest expiry on the path from the node's certificate to its root. */
+  readonly expiresMs: number;
+}
+
+export type NodeCertificates = Reloadable<Certificates>;
+
+interface CertificateDependencies {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly readFile: (path: string) => Buffer;
+}
+
+/** Returns undefined if TLS is off. Throws INVALID_CONFIG for incomplete or invalid settings. */
+export function openCertificates(
+  config: NodeConfig,
+  dependencies: CertificateDependencies,
+): NodeCertificates | undefined {
+  const problem = checkTlsSettings(config);
+  if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
+  const { tlsCert, tlsKey } = config;
+  if (tlsCert === undefined || tlsKey === undefined) return undefined;
+  const { logger } = dependencies;
+  const certificates = reloadable({
+    read: () => readCertificates({ ...config, tlsCert, tlsKey }, dependencies),
+    equals: areEqual,
+    onReloaded({ certificate }) {
+      warnIfHostMismatch(certificate, config, logger);
+      const { subject, validTo } = new X509Certificate(certificate);
+      logger.info('certificates-reloaded', 'Reloaded the TLS certificates for new connections.', {
+        subject,
+        validTo,
+      });
+    },
+    onError(message) {
+      logger.warn(
+        'certificates-reload-failed',
+        'Could not reload the TLS certificates; the previous ones remain in use.',
+        { message },
+      );
+    },
+  });
+  warnIfHostMismatch(certificates.current.certificate, config, logger);
+  return certificates;
+}
+
+/** HTTP on loopback stays plaintext: it crosses no network, and local tools then need no CA. */
+export function usesHttps(config: NodeConfig): boolean {
+  return config.tlsCert !== undefined && !isLoopback(config.httpListen.host);
+}
+
+/** TLS options for the client and HTTP listeners. */
+export function listenerTls(certificates: NodeCertificates, config: NodeConfig): ReloadableTls {
+  const toServerTls = ({ certificate, key, authority }: Certificates): ServerTls => ({
+    certificate,
+    key,
+    ...(authority && config.requiresClientCertificates ? { clientAuthority: authority } : {}),
+  });
+  return {
+    get current() {
+      return toServerTls(certificates.current);
+    },
+    onReload: (listener) => certificates.onChange((next) => listener(toServerTls(next))),
+  };
+}
+
+/** TLS options for a node acting as a client of its cluster. Trusts a self-signed certificate. */
+export function internalClientTls({ certificate, key, authority }: Certificates): ClientTls {
+  const leaf = new X509Certificate(certificate);
+  const trusted = authority ?? (leaf.checkIssued(leaf) ? certificate : undefined);
+  return { certificate, key, ...(trusted === undefined ? {} : { authority: trusted }) };
+}
+
+/** Finds partial TLS settings, which would leave traffic unencrypted while looking secure. */
+function checkTlsSettings(config: NodeConfig): string | undefined {
+  const { tlsCert, tlsKey, tlsCa, peerListen, insecureListen } = config;
+  if ((tlsCert === undefined) !== (tlsKey === undefined))
+    return 'tls-cert and tls-key must be set together';
+  if (tlsCert === undefined)
+    return tlsCa === undefined ? undefined : 'tls-ca requires tls-cert and tls-key';
+  if (tlsCa !== undefined || isLoopback(peerListen.host) || insecureListen) return undefined;
+  return 'a non-loopback peer-listen requires tls-ca, or peer links would be unauthenticated plaintext; set tls-ca (with tls-client-auth=none if clients have no certificates), or set insecure-listen';
+}
+
+function readCertificates(
+  config: NodeConfig & { readonly tlsCert: string; readonly tlsKey: string },
+  { clock, readFile }: CertificateDependencies,
+): Certificates {
+  const nowMs = clock.wall();
+  let files: Omit<Certificates, 'expiresMs'>;
+  let path: CertificatePath;
+  let keyMatches: boolean;
+  try {
+    files = {
+      certificate: readFile(config.tlsCert),
+      key: readFile(config.tlsKey),
+      authority: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
+    };
+    if (files.authority !== undefined) validateCaCertificate(files.authority);
+    // With a malformed chain, grpc-js would silently drop every new connection.
+    checkChain(files.certificate);
+    keyMatches = new X509Certificate(files.certificate).checkPrivateKey(
+      createPrivateKey(files.key),
+    );
+    path = findCertificatePath(files.certificate, files.authority, nowMs);
+  } catch (cause) {
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `cannot read the certificates (tls-cert, tls-key, tls-ca): ${String(cause)}`,
+      { cause },
+    );
+  }
+  const problem = keyMatches
+    ? checkNodeCertificate(files.certificate, path, config, nowMs)
+    : 'tls-key does not match the certificate in tls-cert';
+  if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
+  return { ...files, expiresMs: earliestExpiryMs(path.certificates) };
+}
+
+function warnIfHostMismatch(certificate: Buffer, config: NodeConfig, logger: Logger): void {
+  const reason = checkClientHost(certificate, config);
+  if (reason === undefined) return;
+  logger.warn(
+    'certificate-host-mismatch',
+    'The certificate does not cover the advertised address. Clients will reject it unless a proxy terminates TLS with another certificate.',
+    { reason },
+  );
+}
+
+function areEqual(a: Certificates, b: Certificates): boolean {
+  return (
+    a.certificate.equals(b.certificate) &&
+    a.key.equals(b.key) &&
+    (a.authority === b.authority ||
+      (b.authority !== undefined && a.authority?.equals(b.authority) === true))
+  );
+}

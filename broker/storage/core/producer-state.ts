@@ -1,0 +1,271 @@
+/**
+ * Idempotent producer state. Remembers each producer's latest batches, so that a retry gets the
+ * original offset instead of being appended twice (rules B6.2 to B6.4).
+ *
+ * The remembered batches are derived from the log alone, so all replicas and replays agree on them.
+ * Producers expire by *log time*, the largest timestamp seen so far, and the least recently active
+ * are evicted when there are too many.
+ *
+ * One batch can advance log time by years. A producer's age therefore counts from no earlier than
+ * the wall-clock time of its last append, so that a prompt retry still finds it.
+ */
+
+import { limits } from '../../../proto/model/limits.ts';
+import {
+  noProducers,
+  type PackedProducers,
+  PackedProducerTable,
+  type ProducerEntry,
+  packProducers,
+  type RememberedBatch,
+} from './packed-producers.ts';
+
+/** Sequence numbers wrap from 2^31 - 1 to 0. */
+const sequenceModulus = 2 ** 31;
+
+/** Above this many producer objects in one log, all are packed into bytes. */
+const maxRecentProducers = 4_096;
+
+/** The header fields that matter for idempotence. `producerId` is -1 if it is not used. */
+export interface ProducerBatch {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly baseSequence: number;
+  /** Also the difference between the batch's first and last sequence. */
+  readonly lastOffsetDelta: number;
+  readonly baseOffset: number;
+  readonly maxTimestamp: number;
+}
+
+export interface ProducerSnapshot {
+  /** The state covers exactly the batches below this offset. */
+  readonly endOffset: number;
+  readonly largestTimestamp: number;
+  /** Ordered from least to most recently written, which is the eviction order. */
+  readonly producers: PackedProducers;
+}
+
+/** What the leader does with a batch that a producer sent. */
+export type SequenceVerdict =
+  | { readonly kind: 'append' }
+  | { readonly kind: 'duplicate'; readonly batch: RememberedBatch }
+  | {
+      readonly kind: 'reject';
+      readonly code:
+        | 'OUT_OF_ORDER_SEQUENCE'
+        | 'DUPLICATE_SEQUENCE'
+        | 'PRODUCER_FENCED'
+        | 'UNKNOWN_PRODUCER';
+    };
+
+export interface ProducerStateSettings {
+  readonly expiryMs: number;
+  readonly maxProducers: number;
+}
+
+const append: SequenceVerdict = { kind: 'append' };
+
+/** Owned by one log, and rebuilt after a crash from a snapshot plus the later batches. */
+export class ProducerState {
+  readonly #settings: ProducerStateSettings;
+  /** Each producer is in exactly one of these two. Packed ones wrote before all recent ones. */
+  #packed: PackedProducerTable;
+  readonly #recent = new Map<number, KnownProducer>();
+  /** The producer of the last batch, which usually sends the next one too. */
+  #latest: KnownProducer | undefined;
+  #largestTimestamp: number;
+
+  constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
+    this.#settings = settings;
+    this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
+    this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
+  }
+
+  /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
+  check(batch: ProducerBatch): SequenceVerdict {
+    if (batch.producerId < 0) return append;
+    const entry = this.#findUnexpired(batch.producerId);
+    if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
+    if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
+    if (batch.producerEpoch > entry.epoch) {
+      return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
+    }
+    return checkSequence(entry.batches(), batch);
+  }
+
+  /**
+   * Records an appended batch. Followers and recovery call this without `check`. A replay passes
+   * the current wall-clock time, since the original append time is unknown.
+   */
+  apply(batch: ProducerBatch, appendTimeMs: number): void {
+    if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
+    if (batch.producerId < 0) return;
+    const before = this.#find(batch.producerId);
+    const isSame = before !== undefined && continuesSequence(before, batch);
+    const producer = isSame ? before : new KnownProducer(batch.producerId, batch.producerEpoch);
+    producer.lastTimestamp = Math.max(this.#largestTimestamp, appendTimeMs);
+    producer.remember({
+      firstSequence: batch.baseSequence,
+      lastSequence: sequenceAfter(batch.baseSequence, batch.lastOffsetDelta),
+      baseOffset: batch.baseOffset,
+      lastOffset: batch.baseOffset + batch.lastOffsetDelta,
+    });
+    if (producer === this.#latest) return;
+    this.#latest = producer;
+    // Delete before inserting, to keep the map ordered by last write.
+    if (!this.#recent.delete(batch.producerId)) this.#packed.remove(batch.producerId);
+    this.#recent.set(batch.producerId, producer);
+    if (this.#count > this.#settings.maxProducers) this.#evictOldest();
+    if (this.#recent.size > maxRecentProducers) this.#packRecent();
+  }
+
+  /** Returns a snapshot for a log that ends at `endOffset`, without expired producers. */
+  snapshot(endOffset: number): ProducerSnapshot {
+    for (const [id] of this.#recent) if (this.#findUnexpired(id) === undefined) this.#forget(id);
+    const sinceMs = this.#largestTimestamp - this.#settings.expiryMs;
+    const producers = this.#packAll(sinceMs);
+    // Free the memory of the expired producers too.
+    if (producers.count < this.#count)
+      this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
+    return { endOffset, largestTimestamp: this.#largestTimestamp, producers };
+  }
+
+  get #count(): number {
+    return this.#packed.count + this.#recent.size;
+  }
+
+  #packAll(sinceMs: number): PackedProducers {
+    return this.#packed.packWith(packProducers([...this.#recent.values()].map(toEntry)), sinceMs);
+  }
+
+  #packRecent(): void {
+    this.#packed = new PackedProducerTable(this.#packAll(Number.NEGATIVE_INFINITY));
+    this.#recent.clear();
+    this.#latest = undefined;
+  }
+
+  #findUnexpired(producerId: number): KnownProducer | undefined {
+    const entry = this.#find(producerId);
+    if (entry === undefined) return undefined;
+    const expired = entry.lastTimestamp + this.#settings.expiryMs < this.#largestTimestamp;
+    return expired ? undefined : entry;
+  }
+
+  #find(producerId: number): KnownProducer | undefined {
+    if (this.#latest?.producerId === producerId) return this.#latest;
+    return this.#recent.get(producerId) ?? fromEntry(this.#packed.find(producerId));
+  }
+
+  #evictOldest(): void {
+    if (this.#packed.count > 0) {
+      this.#packed.removeOldest();
+      return;
+    }
+    const [oldest] = this.#recent.keys();
+    if (oldest !== undefined) this.#forget(oldest);
+  }
+
+  #forget(producerId: number): void {
+    this.#recent.delete(producerId);
+    if (this.#latest?.producerId === producerId) this.#latest = undefined;
+  }
+}
+
+/**
+ * False if the sequence restarts, in a new epoch or because the leader had forgotten the producer.
+ * Decided from the batch rather than from time, since replicas expire producers at different
+ * moments.
+ */
+function continuesSequence(before: KnownProducer, batch: ProducerBatch): boolean {
+  if (before.epoch !== batch.producerEpoch) return false;
+  return batch.baseSequence !== 0 || before.batches().at(-1)?.lastSequence === sequenceModulus - 1;
+}
+
+function fromEntry(entry: ProducerEntry | undefined): KnownProducer | undefined {
+  if (entry === undefined) return undefined;
+  const producer = new KnownProducer(entry.producerId, entry.epoch);
+  producer.lastTimestamp = entry.lastTimestamp;
+  for (const batch of entry.batches) producer.remember(batch);
+  return producer;
+}
+
+function toEntry(producer: KnownProducer): ProducerEntry {
+  const { producerId, epoch, lastTimestamp } = producer;
+  return { producerId, epoch, lastTimestamp, batches: producer.batches() };
+}
+
+/** Within one producer epoch, a batch is a duplicate, the next in sequence, or an error. */
+function checkSequence(
+  remembered: readonly RememberedBatch[],
+  batch: ProducerBatch,
+): SequenceVerdict {
+  const lastSequence = sequenceAfter(batch.baseSequence, batch.lastOffsetDelta);
+  const duplicate = remembered.find(
+    (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
+  );
+  if (duplicate !== undefined) return { kind: 'duplicate', batch: duplicate };
+
+  const last = remembered.at(-1);
+  if (last === undefined || batch.baseSequence === sequenceAfter(last.lastSequence, 1)) {
+    return append;
+  }
+  // Sequences wrap, so treat half of the range as the past. Only a few batches are ever in flight.
+  const behind = (last.lastSequence - lastSequence + sequenceModulus) % sequenceModulus;
+  return reject(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
+}
+
+function sequenceAfter(sequence: number, count: number): number {
+  return (sequence + count) % sequenceModulus;
+}
+
+function reject(code: Extract<SequenceVerdict, { kind: 'reject' }>['code']): SequenceVerdict {
+  return { kind: 'reject', code };
+}
+
+const fieldsPerBatch = 4;
+const ringSize = limits.producerBatchesRemembered;
+const emptyRing: readonly number[] = Array.from({ length: ringSize * fieldsPerBatch }, () => 0);
+
+/**
+ * The recent batches of one producer in one epoch (rule B6.2). Stored as plain numbers and updated
+ * in place: with many partitions, per-batch objects would live long enough to be promoted by the
+ * GC.
+ */
+class KnownProducer {
+  readonly producerId: number;
+  readonly epoch: number;
+  /** See `ProducerEntry.lastTimestamp`. */
+  lastTimestamp = -1;
+  #count = 0;
+  /** A ring buffer of the latest batches. */
+  readonly #ring = emptyRing.slice();
+
+  constructor(producerId: number, epoch: number) {
+    this.producerId = producerId;
+    this.epoch = epoch;
+  }
+
+  /** Adds a batch, overwriting the oldest once the ring is full. */
+  remember(batch: RememberedBatch): void {
+    const at = (this.#count++ % ringSize) * fieldsPerBatch;
+    this.#ring[at] = batch.firstSequence;
+    this.#ring[at + 1] = batch.lastSequence;
+    this.#ring[at + 2] = batch.baseOffset;
+    this.#ring[at + 3] = batch.lastOffset;
+  }
+
+  /** Oldest first. */
+  batches(): RememberedBatch[] {
+    const batches: RememberedBatch[] = [];
+    for (let index = Math.max(0, this.#count - ringSize); index < this.#count; index++) {
+      const at = (index % ringSize) * fieldsPerBatch;
+      batches.push({
+        firstSequence: this.#ring[at] ?? 0,
+        lastSequence: this.#ring[at + 1] ?? 0,
+        baseOffset: this.#ring[at + 2] ?? 0,
+        lastOffset: this.#ring[at + 3] ?? 0,
+      });
+    }
+    return batches;
+  }
+}

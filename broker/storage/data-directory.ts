@@ -1,0 +1,229 @@
+/**
+ * A node's data directory and its control files.
+ *
+ * - `lock` is held by the operating system for as long as the process lives (rule B5.7).
+ * - `identity` holds the cluster, node and storage IDs and the format version. A directory of
+ *   another cluster or node is rejected, since using it would mix histories (rules B5.6, B5.7).
+ * - `clean-stop` marks a clean shutdown and holds its broker epoch (rule B3.15). Startup removes it
+ *   before writing anything else. It survives an earlier failure, such as a port being in use.
+ * - `stop-reserve` is a placeholder that is deleted at shutdown, so that the final commits succeed
+ *   even if another program has filled the disk.
+ */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import {
+  type ClusterId,
+  clusterId,
+  isUuid,
+  type NodeId,
+  nodeId,
+  type StorageId,
+  storageId,
+} from '../../proto/model/ids.ts';
+import { type BrokerEpoch, brokerEpoch } from '../../proto/model/offset.ts';
+import {
+  type DirectoryLock,
+  type FileSystem,
+  FileSystemError,
+  writeAll,
+} from '../../proto/runtime/file-system.ts';
+import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
+import { syncAncestors } from './flush/directory-sync.ts';
+
+/** The version of the on-disk layout, which docs/reference/storage-format.md describes. */
+export const directoryFormat = 1;
+
+/** Enough for the final commits, which reuse each other's pages in the `meta` store. */
+const shutdownReserveBytes = 1024 * 1024;
+
+export interface DirectoryIdentity {
+  readonly clusterId: ClusterId;
+  readonly nodeId: NodeId;
+  readonly storageId: StorageId;
+}
+
+/** The content of the clean-shutdown marker. */
+export interface CleanShutdown {
+  /** Undefined for a node that was never registered as a broker. */
+  readonly brokerEpoch: BrokerEpoch | undefined;
+}
+
+/** An opened and locked directory. */
+export class DataDirectory {
+  readonly fs: FileSystem;
+  readonly path: string;
+  /** Undefined until `format` has been called on an empty directory. */
+  #identity: DirectoryIdentity | undefined;
+  /** Set if the previous process shut down cleanly. Undefined after a crash or on first use. */
+  readonly cleanShutdown: CleanShutdown | undefined;
+  readonly #lock: DirectoryLock;
+
+  private constructor(
+    fs: FileSystem,
+    path: string,
+    found: {
+      readonly identity: DirectoryIdentity | undefined;
+      readonly cleanShutdown: CleanShutdown | undefined;
+      readonly lock: DirectoryLock;
+    },
+  ) {
+    this.fs = fs;
+    this.path = path;
+    this.#identity = found.identity;
+    this.cleanShutdown = found.cleanShutdown;
+    this.#lock = found.lock;
+  }
+
+  /** Creates the directory if necessary, locks it, and reads its control files. */
+  static async open(fs: FileSystem, path: string): Promise<DataDirectory> {
+    if ((await fs.stat(path)) === undefined) await fs.makeDirectory(path);
+    const lock = await fs.lock(`${path}/lock`);
+    if (lock === undefined) {
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `Another process is using the data directory ${path}.`,
+        {
+          facts: { path },
+        },
+      );
+    }
+    try {
+      const identity = await readIdentity(fs, path);
+      // A new directory, and its `formation` file, may not have been synced by their creator.
+      if (identity === undefined) await syncAncestors(fs, path);
+      const cleanShutdown = await readCleanShutdown(fs, path);
+      return new DataDirectory(fs, path, { identity, cleanShutdown, lock });
+    } catch (error) {
+      await lock.release();
+      throw error;
+    }
+  }
+
+  get identity(): DirectoryIdentity | undefined {
+    return this.#identity;
+  }
+
+  /** Durably removes the clean-shutdown marker, so that a crash from now on triggers recovery. */
+  async clearCleanShutdown(): Promise<void> {
+    if (this.cleanShutdown === undefined) return;
+    await this.fs.remove(`${this.path}/clean-stop`);
+    await this.fs.syncDirectory(this.path);
+  }
+
+  /** Creates the `stop-reserve` file, unless the disk is nearly full. */
+  async reserveShutdownSpace(): Promise<void> {
+    // A failed attempt would briefly take the last free bytes from other writers.
+    if ((await this.fs.freeBytes(this.path)) < 2 * shutdownReserveBytes) return;
+    const file = await this.fs.open(this.#reservePath, 'create');
+    try {
+      await writeAll(file, [Buffer.alloc(shutdownReserveBytes)], 0);
+      await file.sync();
+    } catch (error) {
+      if (!(error instanceof FileSystemError && error.isFull)) throw error;
+      // Leave the little remaining space to regular writes.
+      await this.releaseShutdownSpace();
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Frees the reserved space, at the start of a clean shutdown or of recovery from a crash. */
+  releaseShutdownSpace(): Promise<void> {
+    return this.fs.remove(this.#reservePath);
+  }
+
+  get #reservePath(): string {
+    return `${this.path}/stop-reserve`;
+  }
+
+  /** Durably assigns a new directory its permanent identity. */
+  async format(identity: DirectoryIdentity): Promise<void> {
+    if (this.#identity !== undefined) {
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `data directory ${this.path} is already formatted`,
+      );
+    }
+    await writeCheckedFile(
+      this.fs,
+      { directory: this.path, name: 'identity' },
+      { format: directoryFormat, ...identity },
+    );
+    this.#identity = identity;
+  }
+
+  /** Throws if the directory belongs to another cluster or node. */
+  assertIdentity(cluster: ClusterId | undefined, node: NodeId): void {
+    const identity = this.#identity;
+    if (identity === undefined) return;
+    if (identity.nodeId !== node) {
+      throw new HighwaterError(
+        'NODE_MISMATCH',
+        `${this.path} belongs to node ${identity.nodeId}, not ${node}. Check --data and --node-id. ` +
+          'A new node needs an empty directory, not a copy.',
+      );
+    }
+    if (cluster !== undefined && identity.clusterId !== cluster) {
+      throw new HighwaterError(
+        'CLUSTER_MISMATCH',
+        `The data directory ${this.path} belongs to cluster ${identity.clusterId}, not ${cluster}.`,
+      );
+    }
+  }
+
+  /**
+   * The last step of a clean shutdown, after everything is flushed and closed. Callers must skip it
+   * after a storage error, so that the next startup runs recovery (rule B3.15).
+   */
+  async markCleanShutdown(shutdown: CleanShutdown): Promise<void> {
+    await this.releaseShutdownSpace().catch(() => undefined);
+    await writeCheckedFile(
+      this.fs,
+      { directory: this.path, name: 'clean-stop' },
+      { brokerEpoch: shutdown.brokerEpoch ?? null },
+    );
+  }
+
+  /** Releases the directory lock. */
+  async release(): Promise<void> {
+    await this.#lock.release();
+  }
+}
+
+/** Returns undefined for an unformatted directory, and throws if the format is unsupported. */
+export async function readIdentity(
+  fs: FileSystem,
+  path: string,
+): Promise<DirectoryIdentity | undefined> {
+  const content = await readCheckedFile(fs, `${path}/identity`);
+  if (content === undefined) return undefined;
+  const { format, clusterId: cluster, nodeId: node, storageId: storage } = content;
+  if (format !== directoryFormat) {
+    throw new HighwaterError(
+      'UNSUPPORTED_VERSION',
+      `${path} has format ${String(format)}; this version reads format ${directoryFormat}.`,
+      { facts: { format: String(format), supported: directoryFormat } },
+    );
+  }
+  if (
+    typeof cluster !== 'string' ||
+    !isUuid(cluster) ||
+    typeof storage !== 'string' ||
+    !isUuid(storage) ||
+    typeof node !== 'number' ||
+    !Number.isSafeInteger(node) ||
+    node < 1
+  ) {
+    throw new HighwaterError(
+      'DAMAGED_LOG',
+      `invalid identity file ${path}/identity: cluster ID, node ID or storage ID is missing or malformed`,
+    );
+  }
+  return { clusterId: clusterId(cluster), nodeId: nodeId(node), storageId: storageId(storage) };
+}
+
+async function readCleanShutdown(fs: FileSystem, path: string): Promise<CleanShutdown | undefined> {
+  const content = await readCheckedFile(fs, `${path}/clean-stop`);
+  if (content === undefined) return undefined;
+  const epoch = content['brokerEpoch'];
+  return { brokerEpoch: typeof epoch === 'number' ? brokerEpoch(epoch) : undefined };
+}

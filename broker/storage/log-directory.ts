@@ -1,0 +1,286 @@
+/**
+ * Manages all logs of one data directory, like Kafka's LogManager.
+ *
+ * Only `delete`, which applies a committed deletion, ever removes a log. A folder without metadata
+ * is a stray: it is reported at every startup and never deleted (rule B3.17).
+ */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import { inSlices } from '../../proto/runtime/time-slicing.ts';
+import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
+import {
+  type CompactionReport,
+  type CompactionRequest,
+  LogCompactor,
+} from './cleaner/log-compactor.ts';
+import { LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
+import { mayExpire } from './core/log-policies.ts';
+import type { CleanShutdown } from './data-directory.ts';
+import type { DiskSpace } from './disk-space.ts';
+import { Checkpointer, maxConcurrentCheckpoints } from './log/checkpointer.ts';
+import { quarantineFolder, removeLogs } from './log/log-removal.ts';
+import { PartitionLog } from './log/partition-log.ts';
+import type { LogLimits } from './log-config.ts';
+import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
+import { type LogKey, logName } from './log-key.ts';
+import { type LogMetadata, mayLackRecords, newLogMetadata } from './log-metadata.ts';
+import { LogChanges } from './log-store.ts';
+import type { RecoveryReport } from './recovery/log-recovery.ts';
+import { type StartedStorage, startStorage } from './recovery/startup.ts';
+
+export class LogDirectory {
+  /** One report per log that was recovered at startup. */
+  readonly recovered: readonly RecoveryReport[];
+  /** The names of the stray folders found at startup. */
+  readonly strays: readonly string[];
+  readonly #options: StorageOptions;
+  readonly #context: LogContext;
+  readonly #logs = new Map<string, PartitionLog>();
+  /** Names of the logs being deleted or quarantined, whose metadata may still exist. */
+  readonly #removing = new Set<string>();
+  readonly #checkpointer: Checkpointer;
+  readonly #compactor: LogCompactor;
+  readonly #scrubber: LogScrubber;
+  /** Tasks that `close` waits for, each with the throttle that stops it early. */
+  readonly #backgroundTasks = new Map<Promise<unknown>, TokenBucket | undefined>();
+  #isClosed = false;
+
+  private constructor(options: StorageOptions, { context, recovered, strays }: StartedStorage) {
+    this.#options = options;
+    this.#context = context;
+    this.#checkpointer = new Checkpointer(context);
+    this.#compactor = new LogCompactor(context);
+    this.#scrubber = new LogScrubber(context);
+    this.recovered = recovered;
+    this.strays = strays;
+  }
+
+  /** Opens the directory and runs crash recovery where needed. */
+  static async open(options: StorageOptions): Promise<LogDirectory> {
+    return new LogDirectory(options, await startStorage(options));
+  }
+
+  get limits(): LogLimits {
+    return this.#context.limits;
+  }
+
+  get space(): Pick<DiskSpace, 'freeBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'> {
+    return this.#context.space;
+  }
+
+  /** True while disk I/O hangs. The node should be fenced until it resumes (rule B5.9). */
+  get isStalled(): boolean {
+    return this.#context.watchdog.isStalled;
+  }
+
+  /** The opaque stamp that the controllers last issued for this storage, if any. */
+  get storageStamp(): Buffer | undefined {
+    return this.#context.store.storageStamp();
+  }
+
+  /** Durably saves a new stamp. A failure is fatal (rule B5.2). */
+  async renewStorageStamp(stamp: Buffer): Promise<void> {
+    const committed = this.#context.store.commit(new LogChanges().storageStamp(stamp));
+    committed.catch((error: unknown) => this.#context.onFatal(error));
+    await committed;
+  }
+
+  /** Resolves once every log that is now queued for loading has started to load. */
+  whenLoadQueueDrained(): Promise<void> {
+    return this.#context.loads.run(() => Promise.resolve());
+  }
+
+  /** The keys of all logs, ordered by topic ID and partition. */
+  keys(): Iterable<LogKey> {
+    return this.#context.store.keys();
+  }
+
+  /** Returns the log if it exists. Reads only its metadata, not its files. */
+  get(key: LogKey): PartitionLog | undefined {
+    invariant(!this.#isClosed, 'the log directory must not be used after close');
+    return this.#find(key);
+  }
+
+  /** The logs that may have lost stored records, through corruption or with the page cache. */
+  damagedLogs(hasLostPageCache = false): LogKey[] {
+    const { store } = this.#context;
+    return [...store.keys()].filter((key) => mayLackRecords(store.metadata(key), hasLostPageCache));
+  }
+
+  /** Durably creates empty logs that begin at offset `start`. */
+  async create(keys: readonly LogKey[], start: Offset = offset(0)): Promise<PartitionLog[]> {
+    for (const key of keys) {
+      if (this.#removing.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
+        throw new HighwaterError('TOPIC_EXISTS', `log ${logName(key)} already exists`);
+      }
+      await this.#quarantineStray(key);
+    }
+    const changes = new LogChanges();
+    const journalFence = this.#context.journal.nextSequence;
+    const created = keys.map((key) => {
+      const metadata = newLogMetadata(start, this.#options.configOf(key).flush, journalFence);
+      changes.metadata(key, metadata);
+      return { key, metadata };
+    });
+    await this.#context.store.commit(changes);
+    return created.map(({ key, metadata }) => this.#register(key, metadata));
+  }
+
+  /** Deletes the logs' metadata and files. Call only for deletions the controller has committed. */
+  async delete(keys: readonly LogKey[]): Promise<void> {
+    for (const key of keys) this.#removing.add(logName(key));
+    await this.#abandon(keys);
+    await removeLogs(this.#context, keys);
+    await this.#releaseKeys(keys);
+  }
+
+  /**
+   * Moves a log that does not belong on this node to `quarantine/` and returns its new path. If the
+   * directory closes first, the log stays in place and the result is undefined.
+   */
+  async quarantine(key: LogKey): Promise<string | undefined> {
+    if (this.#isClosed) return undefined;
+    // `close` must not wait for this step: on a full disk, only closing the log unblocks it.
+    await this.#logs.get(logName(key))?.checkpoint('unload');
+    return this.#runInBackground(undefined, async () => {
+      this.#removing.add(logName(key));
+      await this.#abandon([key]);
+      const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
+      await this.#context.store.commit(new LogChanges().remove(key));
+      await this.#releaseKeys([key]);
+      return path;
+    });
+  }
+
+  /** A cheap check, without loading the log, of whether retention may have work to do. */
+  mayExpire(key: LogKey): boolean {
+    const { store, expiryTime } = this.#context;
+    const log = this.#logs.get(logName(key));
+    const hint = log ?? store.metadata(key);
+    if (hint === undefined || hint === 'damaged') return false;
+    return mayExpire(log?.config ?? this.#options.configOf(key), hint, expiryTime());
+  }
+
+  /** A cheap check of whether the log has anything to scrub. */
+  mayScrub(key: LogKey): boolean {
+    const log = this.#find(key);
+    return log !== undefined && this.#scrubber.mayScrub(log);
+  }
+
+  /** Checks a log, or only its segment at `path`, for corruption. Undefined if there is no log. */
+  async scrub(key: LogKey, throttle: TokenBucket, path?: string): Promise<ScrubReport | undefined> {
+    const log = this.#find(key);
+    if (log === undefined) return undefined;
+    return this.#runInBackground(throttle, () => this.#scrubber.scrub(log, throttle, path));
+  }
+
+  /** A cheap check of whether compaction may have work to do. */
+  mayCompact(key: LogKey, mayDropTombstones: boolean): boolean {
+    const log = this.#find(key);
+    return log !== undefined && this.#compactor.mayCompact(log, mayDropTombstones);
+  }
+
+  /** Compacts a log, or returns undefined if `mayCompact` is false. Call for one log at a time. */
+  async compact(key: LogKey, request: CompactionRequest): Promise<CompactionReport | undefined> {
+    const log = this.#find(key);
+    if (log === undefined || !this.#compactor.mayCompact(log, request.mayDropTombstones))
+      return undefined;
+    return this.#runInBackground(request.throttle, () => this.#compactor.compact(log, request));
+  }
+
+  /** Runs a checkpoint round now. */
+  checkpoint(): Promise<void> {
+    return this.#checkpointer.checkpoint();
+  }
+
+  /**
+   * Checkpoints and closes everything, then writes the clean-shutdown marker. The marker is omitted
+   * after a storage error, so that the next startup runs recovery (rule B3.15).
+   */
+  async close(shutdown: CleanShutdown): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const { store, handles, journal, backgroundFlusher, watchdog } = this.#context;
+    this.#checkpointer.stop();
+    backgroundFlusher.stop();
+    for (const throttle of this.#backgroundTasks.values()) throttle?.close();
+    await Promise.allSettled(this.#backgroundTasks.keys());
+    await forEachConcurrent([...this.#logs.values()], maxConcurrentCheckpoints, (log) =>
+      log.close(),
+    );
+    await journal.close();
+    // The index store becomes durable only when it is closed.
+    await Promise.all([handles.close(), this.#options.index.close()]);
+    if (this.#context.fatalError() !== undefined) return;
+    await store.commit(new LogChanges().journalFloor(journal.nextSequence));
+    watchdog.close();
+    await this.#options.directory.markCleanShutdown(shutdown);
+  }
+
+  #find(key: LogKey): PartitionLog | undefined {
+    const name = logName(key);
+    if (this.#isClosed || this.#removing.has(name)) return undefined;
+    const known = this.#logs.get(name);
+    if (known !== undefined) return known;
+    const metadata = this.#context.store.metadata(key);
+    if (metadata === undefined || metadata === 'damaged') return undefined;
+    const log = this.#register(key, metadata);
+    if (metadata.reliedOnPageCache) log.markChanged(); // The next checkpoint clears the flag.
+    return log;
+  }
+
+  #register(key: LogKey, metadata: LogMetadata): PartitionLog {
+    const config = this.#options.configOf(key);
+    const log = new PartitionLog(this.#context, key, metadata, config, (used) =>
+      this.#checkpointer.add(used),
+    );
+    this.#logs.set(logName(key), log);
+    return log;
+  }
+
+  async #runInBackground<Result>(
+    throttle: TokenBucket | undefined,
+    task: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    if (this.#isClosed) return undefined;
+    const running = task();
+    this.#backgroundTasks.set(running, throttle);
+    try {
+      return await running;
+    } finally {
+      this.#backgroundTasks.delete(running);
+    }
+  }
+
+  /** A new log would delete the files of a stray folder at its path, so move that away first. */
+  async #quarantineStray(key: LogKey): Promise<void> {
+    const log = logName(key);
+    const { fs, logger } = this.#context;
+    if (!this.strays.includes(log)) return;
+    if ((await fs.stat(logFolderPath(this.#context, key))) === undefined) return;
+    const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
+    const message =
+      'Quarantined a stray log folder because a new log is being created at its path.';
+    logger.warn('log-quarantined', message, { log, path });
+  }
+
+  async #abandon(keys: readonly LogKey[]): Promise<void> {
+    // Closing thousands of logs in one event-loop tick would cost the node its lease.
+    for await (const key of inSlices(keys, this.#context.clock)) {
+      const log = this.#logs.get(logName(key));
+      if (log === undefined) continue;
+      this.#logs.delete(logName(key));
+      this.#checkpointer.delete(log);
+      await log.abandon();
+    }
+  }
+
+  /** Makes the keys of removed logs reusable. A new log must not inherit their file handles. */
+  async #releaseKeys(keys: readonly LogKey[]): Promise<void> {
+    const folders = new Set(keys.map((key) => logFolderPath(this.#context, key)));
+    await this.#context.handles.invalidateFolders(folders);
+    for (const key of keys) this.#removing.delete(logName(key));
+  }
+}

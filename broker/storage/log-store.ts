@@ -1,0 +1,259 @@
+/**
+ * The logs' tables in the `meta` key-value store: metadata, active flags, producer snapshots,
+ * cleaner checkpoints, pending removals and a few per-directory values.
+ *
+ * Commits apply in call order and are durable when they resolve. A failed commit is fatal to the
+ * node, so callers must not catch it and continue (rule B5.2).
+ */
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
+import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
+import type { ProducerSnapshot } from './core/producer-state.ts';
+import type { IoWatchdog } from './flush/io-watchdog.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
+import {
+  type CleanerCheckpoint,
+  decodeCleanerCheckpoint,
+  decodeLogMetadata,
+  decodeProducers,
+  encodeCleanerCheckpoint,
+  encodeLogMetadata,
+  encodeProducers,
+  type LogMetadata,
+} from './log-metadata.ts';
+
+export const logTables = [
+  'log-record',
+  'log-active',
+  'log-producers',
+  'log-node',
+  'log-compaction',
+  'log-removed',
+] as const;
+
+const [metadataTable, activeTable, producerTable, nodeTable, cleanerTable, removalTable] =
+  logTables;
+const empty = Buffer.alloc(0);
+type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files';
+
+/** Builds a set of changes that `LogStore.commit` applies atomically. */
+export class LogChanges {
+  readonly list: KeyValueChange[] = [];
+
+  metadata(key: LogKey, metadata: LogMetadata): this {
+    this.list.push({
+      table: metadataTable,
+      key: encodeLogKey(key),
+      value: encodeLogMetadata(metadata),
+    });
+    return this;
+  }
+
+  /** Sets the active flag: the log may extend past its recovery point, so startup recovers it. */
+  markActive(key: LogKey): this {
+    this.list.push({ table: activeTable, key: encodeLogKey(key), value: empty });
+    return this;
+  }
+
+  /** Clears the active flag: the log ends at its recovery point. */
+  markIdle(key: LogKey): this {
+    this.list.push({ table: activeTable, key: encodeLogKey(key), value: undefined });
+    return this;
+  }
+
+  /** Saves a producer snapshot and deletes the snapshots that end below `keepFrom`. */
+  producers(key: LogKey, snapshot: ProducerSnapshot, keepFrom: number): this {
+    if (keepFrom > 0)
+      this.list.push({
+        table: producerTable,
+        key: encodeLogKeyAt(key, 0),
+        removeTo: encodeLogKeyAt(key, keepFrom),
+      });
+    const value = encodeProducers(snapshot);
+    this.list.push({ table: producerTable, key: encodeLogKeyAt(key, snapshot.endOffset), value });
+    return this;
+  }
+
+  /** Deletes the producer snapshots that extend past `end`. */
+  truncateProducers(key: LogKey, end: number): this {
+    const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
+    this.list.push({ table: producerTable, key: encodeLogKeyAt(key, end + 1), removeTo });
+    return this;
+  }
+
+  /** Saves the cleaner checkpoint. Undefined deletes it, which makes the whole log dirty. */
+  cleanerCheckpoint(key: LogKey, checkpoint: CleanerCheckpoint | undefined): this {
+    const value = checkpoint === undefined ? undefined : encodeCleanerCheckpoint(checkpoint);
+    this.list.push({ table: cleanerTable, key: encodeLogKey(key), value });
+    return this;
+  }
+
+  /** Deletes everything that is saved about the log. */
+  remove(key: LogKey): this {
+    this.cleanerCheckpoint(key, undefined);
+    this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
+    this.markIdle(key);
+    this.list.push({
+      table: producerTable,
+      key: encodeLogKeyAt(key, 0),
+      removeTo: encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER),
+    });
+    return this;
+  }
+
+  /** Records whether the files of a deleted log still have to be removed. */
+  pendingRemoval(key: LogKey, isPending: boolean): this {
+    this.list.push({
+      table: removalTable,
+      key: encodeLogKey(key),
+      value: isPending ? empty : undefined,
+    });
+    return this;
+  }
+
+  storageStamp(stamp: Buffer): this {
+    return this.#nodeValue('stamp', stamp);
+  }
+
+  /** Declares all journal blocks below `sequence` obsolete. */
+  journalFloor(sequence: number): this {
+    return this.#nodeValue('journal-floor', encodeNumber(sequence));
+  }
+
+  /** Records how many journal files exist, so that startup can detect a missing one. */
+  journalFileCount(count: number): this {
+    return this.#nodeValue('journal-files', encodeNumber(count));
+  }
+
+  #nodeValue(name: NodeValueName, value: Buffer): this {
+    this.list.push({ table: nodeTable, key: Buffer.from(name), value });
+    return this;
+  }
+}
+
+export class LogStore {
+  readonly #store: KeyValueStore;
+  readonly #watchdog: IoWatchdog;
+
+  constructor(store: KeyValueStore, watchdog: IoWatchdog) {
+    this.#store = store;
+    this.#watchdog = watchdog;
+  }
+
+  commit(changes: LogChanges): Promise<void> {
+    return this.#watchdog.watch(this.#store.commit(changes.list));
+  }
+
+  /** Returns `'damaged'` if the metadata exists but is corrupt. */
+  metadata(key: LogKey): LogMetadata | undefined | 'damaged' {
+    const value = this.#store.get(metadataTable, encodeLogKey(key));
+    return value === undefined ? undefined : (decodeLogMetadata(value) ?? 'damaged');
+  }
+
+  /** Undefined if the log was never compacted or the checkpoint is corrupt. */
+  cleanerCheckpoint(key: LogKey): CleanerCheckpoint | undefined {
+    const value = this.#store.get(cleanerTable, encodeLogKey(key));
+    return value === undefined ? undefined : decodeCleanerCheckpoint(value);
+  }
+
+  /** Discards a checkpoint above the truncation point `end`, since new records there are dirty. */
+  truncateCleanerCheckpoint(changes: LogChanges, key: LogKey, end: number): void {
+    const checkpoint = this.cleanerCheckpoint(key);
+    if (checkpoint !== undefined && checkpoint.cleanedTo > end)
+      changes.cleanerCheckpoint(key, undefined);
+  }
+
+  /** Accounts for `bytes` deleted from the start of the log, which is the part cleaned first. */
+  subtractCleanBytes(changes: LogChanges, key: LogKey, bytes: number): void {
+    const checkpoint = this.cleanerCheckpoint(key);
+    if (checkpoint === undefined || bytes === 0) return;
+    const cleanBytes = Math.max(0, checkpoint.cleanBytes - bytes);
+    changes.cleanerCheckpoint(key, { ...checkpoint, cleanBytes });
+  }
+
+  /** All logs, in key order. */
+  *keys(): Iterable<LogKey> {
+    for (const entry of this.#store.range(metadataTable, {})) yield decodeLogKey(entry.key);
+  }
+
+  /** The logs whose active flag is set. */
+  activeKeys(): LogKey[] {
+    return [...this.#store.range(activeTable, {})].map((entry) => decodeLogKey(entry.key));
+  }
+
+  /** Deleted logs whose files may still exist. */
+  pendingRemovals(): LogKey[] {
+    return [...this.#store.range(removalTable, {})].map((entry) => decodeLogKey(entry.key));
+  }
+
+  /** The logs whose metadata is corrupt. */
+  damagedKeys(): LogKey[] {
+    return [...this.#store.range(metadataTable, {})]
+      .filter(({ value }) => decodeLogMetadata(value) === undefined)
+      .map(({ key }) => decodeLogKey(key));
+  }
+
+  /** The latest intact producer snapshot that ends at or below `end`. */
+  producersAt(key: LogKey, end: number): ProducerSnapshot | undefined {
+    // Try a point lookup first. An idle log has a snapshot at its end, thousands of logs may load
+    // in one tick, and a range scan costs far more.
+    const atEnd = this.#store.get(producerTable, encodeLogKeyAt(key, end));
+    const exact = atEnd && decodeProducers(atEnd);
+    if (exact !== undefined || end === 0) return exact;
+    const range = { from: encodeLogKeyAt(key, 0), to: encodeLogKeyAt(key, end + 1), reverse: true };
+    for (const entry of this.#store.range(producerTable, range)) {
+      const snapshot = decodeProducers(entry.value);
+      if (snapshot !== undefined) return snapshot;
+    }
+    return undefined;
+  }
+
+  /** The end offsets of a log's producer snapshots, ascending. */
+  snapshotEnds(key: LogKey): number[] {
+    const to = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
+    const range = { from: encodeLogKeyAt(key, 0), to };
+    return [...this.#store.range(producerTable, range)].map(
+      (entry) => readInt64(entry.key, 20) ?? 0,
+    );
+  }
+
+  /** The highest snapshot end at or below `limit`, or 0 if there is none. */
+  latestSnapshotEnd(key: LogKey, limit: number): number {
+    return this.snapshotEnds(key).findLast((end) => end <= limit) ?? 0;
+  }
+
+  /**
+   * The offset below which segment files may be deleted. They must lie below the log start offset,
+   * and a snapshot at or below the high watermark must cover their producers (rule B6.4).
+   */
+  removableTo(key: LogKey, logStartOffset: Offset, highWatermark: Offset): Offset {
+    if (logStartOffset === 0) return logStartOffset;
+    return offset(Math.min(logStartOffset, this.latestSnapshotEnd(key, highWatermark)));
+  }
+
+  storageStamp(): Buffer | undefined {
+    return this.#nodeValue('stamp');
+  }
+
+  journalFloor(): number {
+    return decodeNumber(this.#nodeValue('journal-floor')) ?? 1;
+  }
+
+  journalFileCount(): number {
+    return decodeNumber(this.#nodeValue('journal-files')) ?? 0;
+  }
+
+  #nodeValue(name: NodeValueName): Buffer | undefined {
+    return this.#store.get(nodeTable, Buffer.from(name));
+  }
+}
+
+function encodeNumber(value: number): Buffer {
+  const bytes = Buffer.alloc(8);
+  writeInt64(bytes, value, 0);
+  return bytes;
+}
+
+function decodeNumber(bytes: Buffer | undefined): number | undefined {
+  return bytes && readInt64(bytes, 0);
+}

@@ -1,0 +1,305 @@
+/**
+ * `highwater/testing`: a whole cluster in one process, with real nodes and real connections on free
+ * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
+ * @module highwater/testing
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { createNodeConfig } from '../../proto/model/node-settings.ts';
+import { type RunningNode, startNode } from '../main/node.ts';
+import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
+import { createFaultyMachine, type FaultInjector } from './faults/faulty-machine.ts';
+
+export interface ClusterOptions {
+  /**
+   * Number of nodes, each both a broker and a controller.
+   * @defaultValue 3
+   */
+  readonly nodes?: number;
+  /** Data directory. By default, a temporary directory that `close` removes. */
+  readonly data?: string;
+  /** First of a range of ports to use if it is free. By default, any free ports. */
+  readonly port?: number;
+  /** Settings for every node, such as `{ 'session-ms': '500' }`. */
+  readonly settings?: Readonly<Record<string, string>>;
+}
+
+const optionNames: Readonly<Record<keyof ClusterOptions, true>> = {
+  nodes: true,
+  data: true,
+  port: true,
+  settings: true,
+};
+
+/** Called when a node stops on a fatal error, where a real process would have exited. */
+type OnFailure = (failure: HighwaterError) => void;
+
+/** A running cluster. Nodes are numbered from 1. */
+export class Cluster implements AsyncDisposable {
+  readonly #layout: DevLayout;
+  readonly #options: ClusterOptions;
+  readonly #directory: string;
+  readonly #nodes = new Map<number, HostedNode>();
+  /**
+   * The latest start or stop of each node. These run one at a time per node, because each holds the
+   * node's ports and data directory until it finishes.
+   */
+  readonly #operations = new Map<number, Promise<void>>();
+  /** The fatal error of each failed node, until the node is killed or restarted. */
+  readonly #failures = new Map<number, HighwaterError>();
+  readonly #onFailure: OnFailure;
+  readonly #stop = new AbortController();
+  #closing: Promise<void> | undefined;
+
+  private constructor(
+    layout: DevLayout,
+    directory: string,
+    options: ClusterOptions,
+    onFailure: OnFailure,
+  ) {
+    this.#onFailure = onFailure;
+    this.#layout = layout;
+    this.#directory = directory;
+    this.#options = options;
+  }
+
+  /**
+   * Resolves once every node is ready. Aborting `signal` before then closes the cluster.
+   * @internal
+   */
+  static async start(
+    options: ClusterOptions = {},
+    signal?: AbortSignal,
+    onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
+  ): Promise<Cluster> {
+    const { nodes = 1 } = validateOptions(options, 'startCluster');
+    rejectUnknownOptions(options, optionNames, 'startCluster');
+    if (!Number.isInteger(nodes) || nodes < 1)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `invalid node count ${nodes}: expected a positive integer`,
+      );
+    const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));
+    const layout = await devLayout(directory, {
+      count: options.nodes,
+      ...(options.port === undefined ? {} : { port: options.port }),
+    });
+    if (layout.hasProxies)
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `${directory} holds a multi-process cluster; start it with highwater dev --processes`,
+      );
+    const cluster = new Cluster(layout, directory, options, onFailure);
+    try {
+      await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
+      await cluster.#ready(signal);
+    } catch (caught) {
+      await cluster.close();
+      throw caught;
+    }
+    return cluster;
+  }
+
+  /** Addresses for `connect({ brokers })`. */
+  get brokers(): readonly string[] {
+    return this.#layout.nodes.map((node) => node.grpc);
+  }
+
+  /** A port reserved for the cluster-wide web console of `highwater dev`. */
+  get frontPort(): number {
+    return this.#layout.consolePort;
+  }
+
+  /** The HTTP address of each node, which serves its web console, metrics and health checks. */
+  get dashboards(): readonly string[] {
+    return this.#layout.nodes.map((node) => node.http);
+  }
+
+  /** False for a node that was killed, or has failed. */
+  isRunning(id: number): boolean {
+    return this.#nodes.has(id);
+  }
+
+  /**
+   * Resolves once all running nodes are ready, except paused or isolated ones. Rejects if a node
+   * has failed.
+   */
+  ready(): Promise<void> {
+    return this.#ready();
+  }
+
+  async #ready(signal?: AbortSignal): Promise<void> {
+    const isWaiting = ({ node }: HostedNode, _at: number, all: readonly HostedNode[]): boolean =>
+      !node.readiness.isReady ||
+      // A node that was cut off may not know yet that it has been fenced, but the others do.
+      all.some((other) => other.node.broker?.image.brokers.get(node.nodeId)?.state === 'fenced');
+    const isServing = (): boolean =>
+      ![...this.#nodes.values()].filter(({ outages }) => outages.size === 0).some(isWaiting);
+    for (;;) {
+      const [failure] = this.#failures.values();
+      if (failure !== undefined) throw failure;
+      if (isServing()) return;
+      if (signal?.aborted === true)
+        throw new HighwaterError(
+          'CANCELLED',
+          'the cluster was stopped before its nodes were ready',
+        );
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+  }
+
+  /** Stops a node immediately, as in a crash. Its data is kept. */
+  async kill(id: number): Promise<void> {
+    this.#requireNode(id);
+    await this.#enqueue(id, () => this.#killNow(id));
+  }
+
+  /** Starts a node again with its existing data, killing it first if it is running. */
+  async restart(id: number): Promise<void> {
+    const node = this.#requireNode(id);
+    await this.#enqueue(id, async () => {
+      await this.#killNow(id);
+      await this.#start(node);
+    });
+  }
+
+  /** Suspends a node's timers and incoming traffic, like SIGSTOP. */
+  pause(id: number): void {
+    const { outages, faults } = this.#requireRunning(id);
+    outages.add('paused');
+    faults.pause();
+  }
+
+  /** Resumes a paused node and delivers everything that was held back. */
+  resume(id: number): void {
+    const { outages, faults } = this.#requireRunning(id);
+    outages.delete('paused');
+    faults.resume();
+  }
+
+  /** Drops a node's client and peer connections, and rejects new ones. */
+  isolate(id: number): void {
+    const { outages, faults } = this.#requireRunning(id);
+    outages.add('isolated');
+    faults.isolate(true);
+  }
+
+  /** Reconnects an isolated node. */
+  heal(id: number): void {
+    const { outages, faults } = this.#requireRunning(id);
+    outages.delete('isolated');
+    faults.isolate(false);
+  }
+
+  /** Delays all incoming client and peer traffic of a node by `ms`. Pass 0 to remove the delay. */
+  slow(id: number, ms: number): void {
+    if (!Number.isFinite(ms) || ms < 0)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `invalid delay ${ms}: expected a non-negative number of milliseconds`,
+      );
+    this.#requireRunning(id).faults.slow(ms);
+  }
+
+  /** Kills every node, including those still starting, and removes a temporary data directory. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #close(): Promise<void> {
+    this.#stop.abort();
+    await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
+    if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  /** Runs `operation` once the node's previous operation has settled. */
+  #enqueue(id: number, operation: () => Promise<void>): Promise<void> {
+    const pending = this.#operations.get(id)?.then(operation, operation) ?? operation();
+    const cleanUp = (): void => {
+      if (this.#operations.get(id) === pending) this.#operations.delete(id);
+    };
+    this.#operations.set(id, pending);
+    pending.then(cleanUp, cleanUp);
+    return pending;
+  }
+
+  /** Kills a node if it is running. `failure` is set if the cause was a fatal error. */
+  async #killNow(id: number, failure?: HighwaterError): Promise<void> {
+    if (failure === undefined) this.#failures.delete(id);
+    else this.#failures.set(id, failure);
+    const entry = this.#nodes.get(id);
+    if (entry === undefined) return;
+    this.#nodes.delete(id);
+    entry.faults.beforeKill();
+    await entry.node.kill();
+    await entry.faults.afterKill();
+  }
+
+  async #start(node: DevNode): Promise<void> {
+    if (this.#stop.signal.aborted) throw new HighwaterError('CLOSED', 'the cluster is closed');
+    const config = createNodeConfig({
+      'log-level': 'silent',
+      'disk-reserve-bytes': '0',
+      ...Object.fromEntries(devSettings(this.#layout, node)),
+      ...this.#options.settings,
+    });
+    const { machine, faults } = createFaultyMachine(config);
+    const running = await startNode(config, machine, this.#stop.signal);
+    this.#nodes.set(node.id, { node: running, faults, outages: new Set() });
+    void running.failed.then((cause) =>
+      this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),
+    );
+  }
+
+  /** Kills a failed node, which would otherwise keep serving without working storage. */
+  async #onNodeFailed(node: RunningNode, cause: unknown): Promise<void> {
+    const id = node.nodeId;
+    // Errors from a node that was already killed are caused by the kill.
+    if (this.#nodes.get(id)?.node !== node) return;
+    const { code, message } = HighwaterError.from(cause);
+    const failure = new HighwaterError(code, `node ${id} stopped after a fatal error: ${message}`, {
+      cause,
+    });
+    this.#onFailure(failure);
+    // The failed component may fail again while closing.
+    await this.#killNow(id, failure).catch(() => undefined);
+  }
+
+  #requireRunning(id: number): HostedNode {
+    this.#requireNode(id);
+    const entry = this.#nodes.get(id);
+    if (entry === undefined)
+      throw new HighwaterError(
+        'UNKNOWN_BROKER',
+        `node ${id} is not running; start it with restart(${id})`,
+      );
+    return entry;
+  }
+
+  #requireNode(id: number): DevNode {
+    const node = this.#layout.nodes.find((entry) => entry.id === id);
+    if (node === undefined)
+      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
+    return node;
+  }
+}
+
+interface HostedNode {
+  readonly node: RunningNode;
+  readonly faults: FaultInjector;
+  /** The faults that currently keep the node from serving. */
+  readonly outages: Set<'paused' | 'isolated'>;
+}
+
+/** Starts a cluster for a test: `await using cluster = await startCluster({ nodes: 3 })`. */
+export function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
+  return Cluster.start(options);
+}

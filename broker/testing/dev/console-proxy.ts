@@ -1,0 +1,238 @@
+/**
+ * The web console of `highwater dev`: one loopback address that keeps working while nodes are
+ * killed and restarted. It proxies API requests to a live node, or to the one that the user
+ * selected, and executes the console's fault-injection buttons.
+ *
+ * To prevent cross-site request forgery, an action must be a same-origin POST with a custom header.
+ * Another site would need a CORS preflight to send that header, and none is ever granted.
+ */
+import {
+  createServer,
+  type IncomingMessage,
+  request as openRequest,
+  type ServerResponse,
+} from 'node:http';
+import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { requireLoopbackHost } from '../../listeners/http/access.ts';
+import { serializePerConnection } from '../../listeners/http/http-server.ts';
+import { sendJson, sendJsonError } from '../../listeners/http/responses.ts';
+import { sendConsoleFile } from '../../listeners/http/static-files.ts';
+import type { ClusterControl } from './cluster-control.ts';
+
+export interface ConsoleProxy {
+  /** `http://127.0.0.1:port` */
+  readonly address: string;
+  close(): Promise<void>;
+}
+
+const actions: readonly NodeAction[] = [
+  'kill',
+  'pause',
+  'resume',
+  'isolate',
+  'slow',
+  'heal',
+  'restart',
+];
+const proxiedPaths: readonly string[] = ['/api/live', '/api/records', '/api/groups'];
+
+/** Listens on loopback. Port 0 picks a free port. */
+export async function startConsoleProxy(
+  control: ClusterControl,
+  port: number,
+): Promise<ConsoleProxy> {
+  const relay = new NodeRelay(control);
+  // A pipelined response gets no close event while it is queued, and would leak its upstream
+  // stream.
+  const listener = serializePerConnection((request, response) => {
+    handleRequest(control, relay, request, response).catch((error: unknown) =>
+      sendJsonError(response, error),
+    );
+  });
+  const server = createServer({ requestTimeout: 10_000 }, listener);
+  const bound = await new Promise<number>((resolve, reject) => {
+    server.once('error', reject);
+    server.listen(port, '127.0.0.1', () => {
+      const address = server.address();
+      resolve(typeof address === 'object' && address !== null ? address.port : port);
+    });
+  });
+  return {
+    address: `http://127.0.0.1:${bound}`,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}
+
+async function handleRequest(
+  control: ClusterControl,
+  relay: NodeRelay,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { headers, method } = request;
+  requireLoopbackHost(headers.host);
+  const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
+  if (method === 'POST') {
+    checkOrigin(request);
+    const { id, action } = parseAction(pathname);
+    if (action === 'kill' || action === 'pause') relay.failOverFrom(id);
+    await control.act(id, action);
+    return sendJson(response, 200, {});
+  }
+  if (pathname === '/api/controls')
+    return sendJson(response, 200, { nodes: control.nodes() } satisfies ControlsResponse);
+  if (proxiedPaths.includes(pathname)) {
+    const via = searchParams.get('via');
+    const upstream = {
+      method: method === 'HEAD' ? method : 'GET',
+      // Forward the parsed path. The raw one, appended to a node's address, could name another
+      // host.
+      path: pathname + search,
+      authorization: headers.authorization,
+    } as const;
+    return relay.forward(via === null ? undefined : Number(via), upstream, response);
+  }
+  sendConsoleFile(pathname, request, response);
+}
+
+function checkOrigin({ headers }: IncomingMessage): void {
+  const isSameOrigin =
+    headers['x-highwater-control'] === '1' &&
+    (headers.origin === undefined || headers.origin === `http://${headers.host ?? ''}`);
+  if (!isSameOrigin)
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      "node actions are only accepted from the web console's own page",
+    );
+}
+
+function parseAction(path: string): { readonly id: number; readonly action: NodeAction } {
+  const match = /^\/api\/controls\/(\d{1,3})\/([a-z]+)$/.exec(path);
+  const action = actions.find((name) => name === match?.[2]);
+  if (match === null || action === undefined)
+    throw new HighwaterError('INVALID_REQUEST', `unknown node action: ${path}`);
+  return { id: Number(match[1]), action };
+}
+
+interface ProxiedRequest {
+  /**
+   * HEAD must be forwarded as HEAD: its response is sent on end, and a GET of the feed never ends.
+   */
+  readonly method: 'GET' | 'HEAD';
+  /** Includes the query string. */
+  readonly path: string;
+  readonly authorization: string | undefined;
+}
+
+interface ProxiedStream {
+  readonly node: number;
+  /** The user selected this node, so the stream must not fail over to another. */
+  readonly isChosen: boolean;
+  end(): void;
+}
+
+/** Timeouts for the response headers: a healthy node starts its live feed immediately. */
+const feedTimeoutMs = 1_500;
+const apiTimeoutMs = 8_000;
+
+/** Forwards console API requests to a node and streams the responses back. */
+class NodeRelay {
+  readonly #control: ClusterControl;
+  readonly #streams = new Set<ProxiedStream>();
+
+  constructor(control: ClusterControl) {
+    this.#control = control;
+  }
+
+  /** Uses the chosen node, or else the first that responds, trying healthy nodes first. */
+  async forward(
+    chosen: number | undefined,
+    request: ProxiedRequest,
+    response: ServerResponse,
+  ): Promise<void> {
+    const nodes = this.#control.nodes();
+    const order = [
+      ...nodes.filter(({ condition }) => condition === 'running'),
+      ...nodes.filter(({ condition }) => condition === 'slowed' || condition === 'isolated'),
+    ].map(({ id }) => id);
+    const closed = new AbortController();
+    response.once('close', () => closed.abort());
+    for (const id of chosen === undefined ? order : [chosen]) {
+      const nodeResponse = await this.#send(id, request, closed.signal);
+      if (closed.signal.aborted) return;
+      if (nodeResponse === undefined) continue;
+      this.#pipe({ node: id, isChosen: chosen !== undefined }, nodeResponse, response);
+      return;
+    }
+    throw new HighwaterError(
+      'CONNECTION_LOST',
+      'no node responded; check that at least one is running',
+    );
+  }
+
+  /**
+   * Ends the streams from a node that the user did not select, so browsers reconnect to another.
+   */
+  failOverFrom(node: number): void {
+    for (const stream of this.#streams) if (stream.node === node && !stream.isChosen) stream.end();
+  }
+
+  #send(
+    id: number,
+    { method, path, authorization }: ProxiedRequest,
+    signal: AbortSignal,
+  ): Promise<IncomingMessage | undefined> {
+    const isLive = path.startsWith('/api/live');
+    return new Promise((resolve) => {
+      const upstream = openRequest(`http://${this.#control.http(id)}${path}`, {
+        method,
+        headers: authorization === undefined ? {} : { authorization },
+        signal,
+      });
+      const timer = setTimeout(() => upstream.destroy(), isLive ? feedTimeoutMs : apiTimeoutMs);
+      upstream.on('response', (nodeResponse) => {
+        clearTimeout(timer);
+        resolve(nodeResponse);
+      });
+      upstream.on('error', () => {
+        clearTimeout(timer);
+        resolve(undefined);
+      });
+      upstream.end();
+    });
+  }
+
+  #pipe(
+    from: { readonly node: number; readonly isChosen: boolean },
+    nodeResponse: IncomingMessage,
+    response: ServerResponse,
+  ): void {
+    const stream: ProxiedStream = {
+      ...from,
+      end: () => {
+        nodeResponse.destroy();
+        response.end();
+      },
+    };
+    this.#streams.add(stream);
+    const cleanUp = (): void => {
+      this.#streams.delete(stream);
+      nodeResponse.destroy();
+    };
+    nodeResponse.on('error', () => response.destroy());
+    nodeResponse.on('close', () => response.end());
+    response.on('close', cleanUp);
+    const { 'content-type': type = 'application/json' } = nodeResponse.headers;
+    response.writeHead(nodeResponse.statusCode ?? 502, {
+      'content-type': type,
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+    });
+    nodeResponse.pipe(response);
+  }
+}

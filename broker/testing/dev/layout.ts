@@ -1,0 +1,121 @@
+/**
+ * The ports and data directories of a development cluster. They are chosen once and saved in
+ * `cluster.json`, because voters must keep their addresses across restarts.
+ */
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError } from '../../../client/cli/command.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { makeDirectories } from '../../../proto/runtime/node/node-file-system.ts';
+import { freePorts } from '../free-ports.ts';
+
+export interface DevNode {
+  readonly id: number;
+  readonly data: string;
+  readonly grpc: string;
+  readonly peer: string;
+  readonly http: string;
+  /** The address that other nodes dial: that of a fault proxy, or else `peer`. */
+  readonly peerAdvertised: string;
+}
+
+export interface DevLayout {
+  readonly nodes: readonly DevNode[];
+  readonly quorum: string;
+  /** Nodes reach each other through proxies. */
+  readonly hasProxies: boolean;
+  /** Port of the cluster-wide web console. */
+  readonly consolePort: number;
+}
+
+/**
+ * `ports` lists each node's client, peer and HTTP ports, then any proxy ports, then the console's.
+ */
+interface SavedLayout {
+  readonly nodes: number;
+  readonly ports: readonly number[];
+}
+
+export interface DevLayoutOptions {
+  readonly count: number | undefined;
+  /** First of a range of ports to use if it is free. By default, any free ports. */
+  readonly port?: number;
+  readonly hasProxies?: boolean;
+}
+
+const layoutFile = 'cluster.json';
+
+/** The port that CLI commands connect to by default. */
+export const defaultClientPort = 9092;
+
+/** Loads the directory's layout, or creates one. */
+export async function devLayout(directory: string, options: DevLayoutOptions): Promise<DevLayout> {
+  const { count, port, hasProxies = false } = options;
+  const path = join(directory, layoutFile);
+  if (existsSync(path)) return readLayout(path, directory, count);
+  const nodes = count ?? 3;
+  const ports = await freePorts(nodes * (hasProxies ? 4 : 3) + 1, port);
+  await makeDirectories(directory);
+  // Write atomically. The rename becomes durable when the first node starts in this directory.
+  const text = `${JSON.stringify({ nodes, ports } satisfies SavedLayout)}\n`;
+  writeFileSync(`${path}.tmp`, text, { flush: true });
+  renameSync(`${path}.tmp`, path);
+  return expandLayout(directory, { nodes, ports });
+}
+
+function readLayout(path: string, directory: string, count: number | undefined): DevLayout {
+  let saved: unknown;
+  try {
+    saved = JSON.parse(readFileSync(path, 'utf8'));
+  } catch (cause) {
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `the development cluster file ${path} cannot be read`,
+      { cause },
+    );
+  }
+  if (!isSavedLayout(saved))
+    throw new HighwaterError('INVALID_CONFIG', `${path} does not describe a development cluster`);
+  if (count !== undefined && count !== saved.nodes) {
+    throw new UsageError(
+      `${directory} holds a cluster of ${saved.nodes} nodes, not ${count}; choose another --data`,
+    );
+  }
+  return expandLayout(directory, saved);
+}
+
+/** Other programs also use the name `cluster.json`. */
+function isSavedLayout(value: unknown): value is SavedLayout {
+  const { nodes, ports } = (value ?? {}) as Partial<SavedLayout>;
+  if (nodes === undefined || !Array.isArray(ports)) return false;
+  return ports.length === nodes * 3 + 1 || ports.length === nodes * 4 + 1;
+}
+
+function expandLayout(directory: string, { nodes: count, ports }: SavedLayout): DevLayout {
+  const address = (index: number): string => `127.0.0.1:${ports[index] ?? 0}`;
+  // Three ports per node, a fourth if there are proxies, and one for the console.
+  const hasProxies = ports.length === count * 4 + 1;
+  const nodes = Array.from({ length: count }, (_, index) => ({
+    id: index + 1,
+    data: join(directory, `node-${index + 1}`),
+    grpc: address(index * 3),
+    peer: address(index * 3 + 1),
+    http: address(index * 3 + 2),
+    peerAdvertised: address(hasProxies ? count * 3 + index : index * 3 + 1),
+  }));
+  const quorum = nodes.map((node) => `${node.id}@${node.peerAdvertised}`).join(',');
+  return { nodes, quorum, hasProxies, consolePort: ports[count * (hasProxies ? 4 : 3)] ?? 0 };
+}
+
+/** The `highwater server` settings of one node. */
+export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<string, string> {
+  return new Map([
+    ['node-id', String(node.id)],
+    ['data', node.data],
+    ['quorum', layout.quorum],
+    ['listen', node.grpc],
+    ['peer-listen', node.peer],
+    ['advertised-peer-listen', node.peerAdvertised],
+    ['http-listen', node.http],
+  ]);
+}

@@ -1,0 +1,81 @@
+/** `highwater cluster drain`: transfers all partition leaderships away from a broker. */
+import type { DrainProgress, LeavingProgress } from '../../admin/reassignments.ts';
+import type { Client } from '../../client.ts';
+import { nodeArgument } from '../arguments.ts';
+import { type Command, type CommandContext, exitCodes } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { pollUntilZero } from '../progress.ts';
+
+/** Consecutive blocked polls to tolerate, since a replica may be about to rejoin the ISR. */
+const maxBlockedPolls = 20;
+
+export const clusterDrainCommand: Command = {
+  positionals: ['<node>'],
+  options: [
+    { name: 'undo', description: 'Cancel the drain, so that the node can lead partitions again.' },
+    ...clusterOptions,
+  ],
+  examples: ['highwater cluster drain 2', 'highwater cluster drain 2 --undo'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const node = nodeArgument(context);
+      const { signal } = context;
+      const { leadersLeft, withoutSuccessor, isLeaving } = context.has('undo')
+        ? { ...(await client.admin.drain(node, { signal, undo: true })), isLeaving: false }
+        : await drainAndWait(client, node, context);
+      context.output.value({ node, leadersLeft });
+      if (context.has('undo')) return exitCodes.ok;
+      if (!isLeaving) {
+        context.output.note(
+          `The drain was cancelled by another client. Node ${node} can lead again.`,
+        );
+        return exitCodes.failed;
+      }
+      if (leadersLeft === 0) return exitCodes.ok;
+      context.output.note(
+        `Node ${node} still leads, or may be re-elected for, these partitions because no other in-sync replica can take over:`,
+      );
+      for (const { topic, partition, replicas, isr } of withoutSuccessor)
+        context.output.note(
+          `  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ISR ${isr.join(', ')}`,
+        );
+      context.output.note('Leadership transfers automatically once another replica is eligible.');
+      return exitCodes.failed;
+    }),
+};
+
+type Drain = DrainProgress & Pick<LeavingProgress, 'isLeaving'>;
+
+/** Starts the drain and waits until it completes, is blocked or is cancelled. */
+async function drainAndWait(
+  { admin }: Client,
+  node: number,
+  context: CommandContext,
+): Promise<Drain> {
+  const { signal } = context;
+  let progress: Drain | undefined;
+  let blockedPolls = 0;
+  const countRemaining = async (): Promise<number> => {
+    // Request the drain only once. Repeating it would override another operator's --undo.
+    progress =
+      progress === undefined
+        ? { ...(await admin.drain(node, { signal })), isLeaving: true }
+        : await admin.leaving(node, { signal });
+    const { leadersLeft, withoutSuccessor, isLeaving } = progress;
+    if (!isLeaving) return 0;
+    blockedPolls = withoutSuccessor.length < leadersLeft ? 0 : blockedPolls + 1;
+    return blockedPolls > maxBlockedPolls ? 0 : leadersLeft;
+  };
+  try {
+    await pollUntilZero(
+      context,
+      countRemaining,
+      (count) => `node ${node} still leads ${count} partitions`,
+    );
+  } catch (caught) {
+    const hint = `The drain continues in the background. To cancel it, run "highwater cluster drain ${node} --undo".`;
+    if (progress !== undefined) context.output.note(hint);
+    throw caught;
+  }
+  return progress ?? { leadersLeft: 0, withoutSuccessor: [], isLeaving: true };
+}

@@ -1,0 +1,149 @@
+/** `highwater cluster remove`: reassigns all replicas of a broker and then unregisters it. */
+import {
+  isBlocked,
+  type LeavingProgress,
+  type RemovalProgress,
+} from '../../admin/reassignments.ts';
+import type { Client } from '../../client.ts';
+import { nodeArgument } from '../arguments.ts';
+import { type Command, type CommandContext, exitCodes } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { pollUntilZero } from '../progress.ts';
+
+/** Consecutive blocked polls to tolerate, since a fenced node may be about to return. */
+const maxBlockedPolls = 20;
+/** Consecutive polls without progress before the slow reassignments are listed. */
+const maxIdlePolls = 30;
+const maxListed = 5;
+
+export const clusterRemoveCommand: Command = {
+  positionals: ['<node>'],
+  options: clusterOptions,
+  examples: ['highwater cluster remove 4'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const node = nodeArgument(context);
+      const { output } = context;
+      const { replicasLeft, kept, isLeaving } = await removeAndWait(client, node, context);
+      output.value({ node, replicasLeft });
+      if (!isLeaving) {
+        output.note(
+          `The removal was cancelled by another client. Node ${node} keeps its remaining replicas.`,
+        );
+        return exitCodes.failed;
+      }
+      if (replicasLeft === 0) return exitCodes.ok;
+      output.note(`These replicas cannot be moved off node ${node}:`);
+      for (const { topic, partition, replicas, waitsFor, blockedReason } of kept) {
+        const fenced =
+          waitsFor.length === 0 ? [] : [`is waiting for fenced node ${waitsFor.join(', ')}`];
+        const reason =
+          fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
+        output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);
+      }
+      reportRemovalContinues(context, node);
+      return exitCodes.failed;
+    }),
+};
+
+type Removal = RemovalProgress & Pick<LeavingProgress, 'isLeaving'>;
+
+/** Starts the removal and waits until it completes, is blocked or is cancelled. */
+async function removeAndWait(
+  client: Client,
+  node: number,
+  context: CommandContext,
+): Promise<Removal> {
+  const { signal } = context;
+  let progress: Removal | undefined;
+  let blockedPolls = 0;
+  let idlePolls = 0;
+  const countRemaining = async (): Promise<number> => {
+    const before = progress?.replicasLeft;
+    // Request the removal only once. Repeating it would override another operator's cancellation.
+    progress =
+      progress === undefined
+        ? { ...(await client.admin.remove(node, { signal })), isLeaving: true }
+        : await client.admin.leaving(node, { signal });
+    const { replicasLeft, kept, isLeaving } = progress;
+    if (!isLeaving) return 0;
+    const isStuck =
+      replicasLeft === before && kept.length > 0 && !(await isCopying(client, signal));
+    blockedPolls = isStuck ? blockedPolls + 1 : 0;
+    idlePolls = replicasLeft === before ? idlePolls + 1 : 0;
+    const isIdle = idlePolls > 0 && idlePolls % maxIdlePolls === 0;
+    if (isIdle && (await isOnlyDrained(client, node, signal))) {
+      progress = { ...progress, isLeaving: false };
+      return 0;
+    }
+    if (idlePolls === maxIdlePolls) await reportSlowReassignments(client, context);
+    return blockedPolls > maxBlockedPolls ? 0 : replicasLeft;
+  };
+  try {
+    await pollUntilZero(
+      context,
+      countRemaining,
+      (count) => `node ${node} still holds ${count} replicas`,
+    );
+  } catch (caught) {
+    if (progress === undefined) throw caught;
+    reportRemovalContinues(context, node);
+    throw caught;
+  }
+  return progress ?? { replicasLeft: 0, kept: [], isLeaving: true };
+}
+
+/**
+ * Detects a removal that was cancelled and replaced by a drain between two polls. The metadata
+ * stream shows both as `draining`.
+ */
+async function isOnlyDrained(
+  { admin }: Client,
+  node: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { brokers } = await admin.describeCluster({ signal });
+  return brokers.some((broker) => broker.node === node && broker.state.endsWith('drain'));
+}
+
+/**
+ * Whether any reassignment is making progress. Blocked ones can occupy all reassignment slots, so
+ * the remaining replicas may look movable and yet never start.
+ */
+async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> {
+  const reassignments = await client.admin.reassignments({ signal });
+  return !reassignments.every(isBlocked);
+}
+
+/**
+ * Lists the reassignments being waited for. The command keeps waiting, because the metadata cannot
+ * distinguish a long copy from a replica that cannot reach its leader.
+ */
+async function reportSlowReassignments(
+  { admin }: Client,
+  { output, signal }: CommandContext,
+): Promise<void> {
+  // This is only a diagnostic, so errors must not fail the command.
+  const reassignments = await admin.reassignments({ signal }).catch(() => []);
+  const copying = reassignments
+    .filter((reassignment) => !isBlocked(reassignment))
+    .slice(0, maxListed);
+  let hasReported = false;
+  for (const { topic, partition } of copying) {
+    const described = await admin.describeTopic(topic, { signal }).catch(() => undefined);
+    const { leader, waitingFor = '' } = described?.partitions[partition] ?? {};
+    if (leader === undefined || waitingFor === '') continue;
+    output.note(`  ${topic}/${partition} (leader ${leader}) is waiting for ${waitingFor}`);
+    hasReported = true;
+  }
+  if (hasReported)
+    output.note(
+      'Large partitions take time to copy. A node that cannot reach the leader never catches up: check its log for link-failed.',
+    );
+}
+
+function reportRemovalContinues({ output }: CommandContext, node: number): void {
+  output.note(
+    `The removal continues in the background. To cancel it and keep the remaining replicas, run "highwater cluster drain ${node} --undo".`,
+  );
+}

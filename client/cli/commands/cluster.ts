@@ -1,0 +1,150 @@
+/** `highwater cluster describe|reassign|features|events`. */
+
+import { eventKinds } from '../../../proto/model/events.ts';
+import type { BrokerInfo } from '../../admin/cluster-admin.ts';
+import {
+  choiceOption,
+  integerOption,
+  parseInteger,
+  parseNodeList,
+  partitionArgument,
+} from '../arguments.ts';
+import { type Command, exitCodes, UsageError } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import type { Output } from '../output.ts';
+import { warnIfStale } from '../progress.ts';
+
+export const clusterDescribeCommand: Command = {
+  options: clusterOptions,
+  examples: ['highwater cluster describe', 'highwater cluster describe --json'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const { output } = context;
+      const { brokers, voters, ...cluster } = await client.admin.describeCluster({
+        signal: context.signal,
+      });
+      warnIfStale(output, 'cluster', cluster.controller);
+      if (output.isJson) {
+        output.value({
+          ...cluster,
+          brokers: brokers.map(({ node }) => node),
+          voters: voters.map(({ node }) => node),
+        });
+      } else output.value(cluster);
+      output.print('');
+      output.rows(
+        ['node', 'address', 'rack', 'state', 'leaders', 'replicas'],
+        brokers.map((broker) => ({ ...broker })),
+      );
+      output.print('');
+      output.rows(
+        ['voter', 'address', 'isActive', 'isLearner'],
+        voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
+      );
+      suggestSpread(output, brokers);
+      return exitCodes.ok;
+    }),
+};
+
+/** A new broker gets replicas of new topics automatically, but of existing ones only on request. */
+function suggestSpread(output: Output, brokers: readonly BrokerInfo[]): void {
+  const hasMovableReplicas = brokers.some(({ replicas }) => replicas > 1);
+  const empty = brokers.filter(({ state, replicas }) => state === 'active' && replicas === 0);
+  if (!hasMovableReplicas || empty.length === 0) return;
+  const nodes = empty.map(({ node }) => node).join(', ');
+  output.print('');
+  output.print(`Node ${nodes} has no replicas yet. Run "highwater cluster spread" to rebalance.`);
+}
+
+export const clusterReassignCommand: Command = {
+  positionals: ['<topic/partition>', '[nodes]'],
+  options: [
+    { name: 'cancel', description: 'Cancel the reassignment in progress.' },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater cluster reassign orders/3 2,3,4',
+    'highwater cluster reassign orders/3 --cancel',
+  ],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const target = partitionArgument(context);
+      const nodes = context.positionals[1];
+      if ((nodes === undefined) !== context.has('cancel'))
+        throw new UsageError(
+          'specify either the target nodes (preferred leader first) or --cancel',
+        );
+      const replicas = nodes === undefined ? [] : parseNodeList(nodes, 'nodes');
+      await client.admin.reassign(target, replicas, { signal: context.signal });
+      const outcome = nodes === undefined ? 'cancelled' : 'started';
+      context.output.print(`${target.topic}/${target.partition}: reassignment ${outcome}`);
+      return exitCodes.ok;
+    }),
+};
+
+export const clusterFeaturesCommand: Command = {
+  positionals: ['[finalise]', '[level]'],
+  options: clusterOptions,
+  examples: ['highwater cluster features', 'highwater cluster features finalise'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [action, level] = context.positionals;
+      const limits = { signal: context.signal };
+      if (action === undefined) {
+        const { featureLevel } = await client.admin.describeCluster(limits);
+        context.output.value({ featureLevel });
+        return exitCodes.ok;
+      }
+      if (action !== 'finalise')
+        throw new UsageError(
+          `unknown action "${action}": expected "finalise [level]" or no arguments`,
+        );
+      const targetLevel = level === undefined ? 0 : parseInteger(level, 'level', 1);
+      const result = await client.admin.finaliseFeatures(targetLevel, limits);
+      context.output.value({ featureLevel: result.level });
+      if (result.blockedReason !== undefined)
+        context.output.note(
+          `Some nodes support a higher feature level, but ${result.blockedReason}.`,
+        );
+      return exitCodes.ok;
+    }),
+};
+
+export const clusterEventsCommand: Command = {
+  options: [
+    { name: 'follow', description: 'Keep printing new events as they occur.' },
+    { name: 'from', value: 'SEQUENCE', description: 'Start at this sequence number.' },
+    {
+      name: 'kind',
+      value: 'KIND',
+      description: 'Show only events of this kind, such as leader-elected.',
+    },
+    {
+      name: 'subject',
+      value: 'SUBJECT',
+      description: 'Show only events about this subject, such as orders/3.',
+    },
+    ...clusterOptions,
+  ],
+  examples: ['highwater cluster events', 'highwater cluster events --follow --kind isr-changed'],
+  run: (context) => {
+    const kind = choiceOption(context, 'kind', eventKinds);
+    return withClient(context, async (client) => {
+      const { output } = context;
+      const subject = context.option('subject');
+      const events = client.admin.events({
+        follow: context.has('follow'),
+        fromSequence: integerOption(context, 'from', 0) ?? 0,
+        signal: context.signal,
+        ...(kind === undefined ? {} : { kind }),
+        ...(subject === undefined ? {} : { subject }),
+      });
+      for await (const { evidence, wallMs, ...event } of events) {
+        const time = new Date(wallMs).toISOString();
+        if (output.isJson) output.value({ time, ...event, evidence: Object.entries(evidence) });
+        else output.print(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
+      }
+      return exitCodes.ok;
+    });
+  },
+};

@@ -1,0 +1,390 @@
+/**
+ * Partition reassignment: add the new replicas, let them catch up, then remove the old ones (rule
+ * B3.16).
+ *
+ * While it runs, `replicas` holds the target followed by the replicas being removed. Only the
+ * leader adds replicas to the ISR. Once all new ones are in it, `adding` is cleared and the shrink
+ * phase begins. Each step is a separate record.
+ *
+ * Invariants:
+ * 1. A reassignment never shrinks the ISR below min ISR.
+ * 2. A semi-sync member is removed only after the leader has settled the set (rule 6.5).
+ * 3. The leader is removed only after it has transferred leadership.
+ */
+
+import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';
+import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
+import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
+import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import {
+  type Decided,
+  decided,
+  type EventDraft,
+  findPartition,
+  type Outcome,
+  type Rejection,
+  rejected,
+} from './decision.ts';
+import { type AvoidedBrokers, chooseSuccessor, noAvoidedBrokers } from './elections/successor.ts';
+import {
+  formatPartition,
+  nextState,
+  partitionChangedRecord,
+  union,
+  withIsr,
+  without,
+} from './partition-state.ts';
+import { chooseReplacement, defaultReplicationFactor, extendByRack } from './topics/placement.ts';
+import { validateCapacity } from './topics/validation.ts';
+
+export interface Reassignment {
+  readonly topic: string;
+  readonly partition: PartitionNumber;
+  /** The target in preference order; empty cancels. */
+  readonly replicas: readonly NodeId[];
+  /** If not empty, the request fails unless this equals the current replicas or running target. */
+  readonly expectedReplicas?: readonly NodeId[];
+}
+
+/** Begins or cancels a reassignment of one partition. */
+export function decideReassignment(
+  image: MetadataImage,
+  request: Reassignment,
+  avoided: AvoidedBrokers = noAvoidedBrokers,
+): Outcome<undefined> {
+  const hosted = findPartition(image, request.topic, request.partition);
+  if ('code' in hosted) return hosted;
+  const expected = request.expectedReplicas?.join(',') ?? '';
+  const found = targetReplicas(hosted.partition).join(',');
+  if (expected !== '' && expected !== found) {
+    const message = `the assignment of ${formatPartition(hosted)} has changed: it is now ${found}, but the request expected ${expected}`;
+    return rejected('INVALID_REASSIGNMENT', message);
+  }
+  if (request.replicas.length === 0) return decideCancellation(image, hosted, avoided);
+  const rejection = validateTarget(image, hosted, request.replicas);
+  return (
+    rejection ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, avoided))
+  );
+}
+
+/**
+ * Starts a reassignment to a validated target. It may replace one that is in its shrink phase.
+ * Replicas that have already left the ISR must then catch up like new ones.
+ */
+export function beginReassignment(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  target: readonly NodeId[],
+  avoided: AvoidedBrokers,
+): readonly [MetadataRecord[], EventDraft[]] {
+  const { topic, partition } = hosted;
+  const adding = without(target, establishedReplicas(partition));
+  const removing = without(partition.replicas, [
+    ...target,
+    ...droppableReplicas(partition, target, adding),
+  ]);
+  const replicas = [...target, ...removing];
+  const { formerReplicas } = partition;
+  const state = nextState(topic, partition, {
+    replicas,
+    adding,
+    removing,
+    formerReplicas: formerReplicas.length > 0 ? formerReplicas : targetReplicas(partition),
+    suspects: partition.suspects.filter((node) => replicas.includes(node)),
+  });
+  const event = reassignmentEvent(
+    hosted,
+    state,
+    'reassignment-started',
+    'requested by an operator',
+  );
+  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
+  return [
+    [partitionChangedRecord(topic.topicId, state), ...steps.records],
+    [event, ...steps.events],
+  ];
+}
+
+/**
+ * Takes every step that a running reassignment can take now. Call it after changing a partition. It
+ * does nothing if there is no reassignment.
+ */
+export function advanceReassignment(
+  image: Pick<MetadataImage, 'brokers' | 'hosting'>,
+  { topic, partition }: HostedPartition,
+  avoided: AvoidedBrokers,
+): { readonly records: MetadataRecord[]; readonly events: EventDraft[] } {
+  const records: MetadataRecord[] = [];
+  const events: EventDraft[] = [];
+  let state = partition;
+  for (;;) {
+    const next = nextStep(image, { topic, partition: state }, avoided);
+    if (next === undefined) return { records, events };
+    events.push(
+      reassignmentEvent(
+        { topic, partition: state },
+        next,
+        'reassignment-advanced',
+        describeStep(state, next),
+      ),
+    );
+    records.push(partitionChangedRecord(topic.topicId, next));
+    state = next;
+  }
+}
+
+function nextStep(
+  image: Pick<MetadataImage, 'brokers' | 'hosting'>,
+  hosted: HostedPartition,
+  avoided: AvoidedBrokers,
+): PartitionState | undefined {
+  const { topic, partition: state } = hosted;
+  const { adding, removing, isr, leader, successor } = state;
+  if (leader === undefined) return undefined;
+  if (adding.length > 0) {
+    return adding.every((node) => isr.includes(node))
+      ? nextState(topic, state, { adding: [] })
+      : undefined;
+  }
+  if (removing.length === 0) return undefined;
+  if (removing.includes(leader)) {
+    const wanted = chooseSuccessor(image, state, avoided);
+    const isTransferring = successor !== undefined && !removing.includes(successor);
+    return isTransferring || wanted === undefined
+      ? undefined
+      : nextState(topic, state, { successor: wanted });
+  }
+  if (needsOutgoingReplicas(topic, state)) return undefined;
+  const kept = without(isr, removing);
+  if (kept.length < isr.length) return nextState(topic, state, withIsr(state, kept));
+  const areSettled = !removing.some((node) => state.semiSyncMembers.includes(node));
+  if (!areSettled) return undefined;
+  return nextState(topic, state, {
+    replicas: without(state.replicas, removing),
+    elr: without(state.elr, removing),
+    lastKnownElr: without(state.lastKnownElr, removing),
+    suspects: without(state.suspects, removing),
+    removing: [],
+  });
+}
+
+function decideCancellation(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  avoided: AvoidedBrokers,
+): Outcome<undefined> {
+  const { adding, removing } = hosted.partition;
+  if (adding.length === 0) {
+    const reason =
+      removing.length === 0
+        ? 'no reassignment is running'
+        : 'the reassignment is already removing replicas; start a new reassignment to replace it';
+    return rejected(
+      'INVALID_REASSIGNMENT',
+      `${formatPartition(hosted)}: cannot cancel because ${reason}`,
+    );
+  }
+  return decided(
+    undefined,
+    ...revertReassignment(image, hosted, 'requested by an operator', avoided),
+  );
+}
+
+/**
+ * Cancels a reassignment that is still adding replicas, by reversing it. The new replicas are then
+ * removed by the usual safe steps.
+ */
+export function revertReassignment(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  reason: string,
+  avoided: AvoidedBrokers,
+): readonly [MetadataRecord[], EventDraft[]] {
+  const { topic, partition } = hosted;
+  const { adding, formerReplicas: former } = partition;
+  const surplus = surplusReplicas(image, hosted);
+  const restored = [...without(partition.removing, surplus)];
+  // Each restored replica takes the position of its replacement, even that of preferred leader.
+  const wanted = without(targetReplicas(partition), surplus).flatMap((node) =>
+    adding.includes(node) ? restored.splice(0, 1) : [node],
+  );
+  const kept = [...wanted, ...restored];
+  const state = nextState(topic, partition, {
+    // Restore the original order if the same replicas remain.
+    replicas: [...(sameMembers(kept, former) ? former : kept), ...surplus, ...adding],
+    adding: [],
+    removing: [...surplus, ...adding],
+  });
+  const event = reassignmentEvent(hosted, state, 'reassignment-cancelled', reason);
+  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
+  return [
+    [partitionChangedRecord(topic.topicId, state), ...steps.records],
+    [event, ...steps.events],
+  ];
+}
+
+/**
+ * Lists the further replicas that a cancellation must remove. A reassignment that replaced another
+ * holds both the old and new replicas of that one. The originals are kept, except where another
+ * replica has more data.
+ */
+function surplusReplicas(
+  image: MetadataImage,
+  { topic, partition }: HostedPartition,
+): readonly NodeId[] {
+  const { replicas, adding, formerReplicas: former, isr, elr } = partition;
+  // Older controller versions do not record the original replicas.
+  if (former.length === 0) return [];
+  const old = former.filter((node) => isr.includes(node));
+  const ranks = [extendByRack(image, old, without(isr, adding)), elr, former, replicas];
+  const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));
+  return ranked.slice(Math.max(former.length, minReplicaCount(topic)));
+}
+
+function minReplicaCount({ settings }: TopicImage): number {
+  const { minInsyncReplicas = 1, semiSyncReplicas } = settings;
+  return Math.max(minInsyncReplicas, semiSyncReplicas === 'majority' ? 1 : semiSyncReplicas);
+}
+
+function validateTarget(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  target: readonly NodeId[],
+): Rejection | undefined {
+  const { topic, partition } = hosted;
+  const reject = (problem: string, facts = {}): Rejection =>
+    rejected('INVALID_REASSIGNMENT', `${formatPartition(hosted)}: ${problem}`, facts);
+  // A shrinking reassignment can be replaced, because it may wait forever for a dead broker.
+  if (partition.adding.length > 0) return reject('a reassignment is running; cancel it or wait');
+  if (new Set(target).size < target.length)
+    return reject(`replica list ${target.join(',')} contains a broker twice`);
+  const max = Math.floor(limits.maxReplicationFactor / 2);
+  if (target.length > max)
+    return reject(`the new assignment has ${target.length} replicas; expected 1 to ${max}`);
+  for (const node of target) {
+    const broker = image.brokers.get(node);
+    if (broker === undefined) return reject(`broker ${node} is not registered`, { nodeId: node });
+    const isAdded = !establishedReplicas(partition).includes(node);
+    if (isAdded && broker.intent === 'remove') return reject(`broker ${node} is being removed`);
+    if (isAdded && broker.state !== 'active') return reject(`broker ${node} is ${broker.state}`);
+  }
+  const min = minReplicaCount(topic);
+  if (target.length < min)
+    return reject(
+      `the new assignment has ${target.length} replicas, but min.insync.replicas or semi.sync.replicas requires ${min}`,
+    );
+  const all = union(target, partition.replicas).length;
+  if (all > limits.maxReplicationFactor)
+    return reject(
+      `the partition would have ${all} replicas at once; wait until the current reassignment has removed some`,
+    );
+  const wanted = targetReplicas(partition);
+  const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);
+  if (isSame)
+    return reject(`the partition is already assigned, or being reassigned, to ${target.join(',')}`);
+  return validateCapacity(image, { partitions: 0, replicas: target.length - wanted.length });
+}
+
+/** Lists the replicas that can be in a new target without catching up first. */
+function establishedReplicas(state: PartitionState): readonly NodeId[] {
+  return union(targetReplicas(state), state.isr);
+}
+
+/**
+ * Lists the replicas of a replaced reassignment that can be dropped at once, because no election
+ * depends on them. They would otherwise accumulate and block the removal of their brokers. Only the
+ * excess is dropped, since min ISR and a later cancellation depend on the number that remain.
+ */
+function droppableReplicas(
+  state: PartitionState,
+  target: readonly NodeId[],
+  adding: readonly NodeId[],
+): readonly NodeId[] {
+  const { replicas, removing, leader, isr, elr, lastKnownElr, semiSyncMembers } = state;
+  if (removing.length === 0 || leader === undefined) return [];
+  const idle = without(replicas, [...target, ...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
+  const tooMany = without(replicas, adding).length - targetReplicas(state).length;
+  // Replicas that were already being removed are at the end of the list.
+  return tooMany > 0 ? idle.slice(-tooMany) : [];
+}
+
+function describeStep(before: PartitionState, after: PartitionState): string {
+  if (before.adding.length > after.adding.length) return 'all added replicas are in sync';
+  const isTransferring = after.successor !== undefined && after.successor !== before.successor;
+  if (isTransferring) return 'transferring leadership off a replica that is being removed';
+  return after.removing.length === 0 ? 'done' : 'removed the old replicas from the ISR';
+}
+
+function reassignmentEvent(
+  hosted: HostedPartition,
+  { replicas, adding, removing, isr }: PartitionState,
+  kind: EventDraft['kind'],
+  reason: string,
+): EventDraft {
+  const evidence = {
+    replicas: replicas.join(','),
+    adding: adding.join(','),
+    removing: removing.join(','),
+    isr: isr.join(','),
+  };
+  return { kind, subject: formatPartition(hosted), reason, evidence };
+}
+
+/**
+ * Grows internal topics towards the default replication factor as brokers join. They are created on
+ * first use, often before the whole cluster is up, and with too few replicas the loss of one node
+ * would stop every consumer group.
+ */
+export function decideInternalReplicas(
+  image: MetadataImage,
+  avoided: AvoidedBrokers,
+): Decided<undefined> {
+  const records: MetadataRecord[] = [];
+  const events: EventDraft[] = [];
+  const extra = new Map<NodeId, number>();
+  for (const topic of image.topics.values()) {
+    if (!topic.isInternal) continue;
+    for (const partition of topic.partitions.values()) {
+      const hosted = { topic, partition };
+      const isMoving = partition.adding.length + partition.removing.length > 0;
+      if (isMoving || partition.leader === undefined) continue;
+      const target = rotate(
+        withAddedReplicas(image, hosted, extra, avoided.full),
+        partition.partition,
+      );
+      if (target.length === partition.replicas.length) continue;
+      const [changes, newEvents] = beginReassignment(image, hosted, target, avoided);
+      records.push(...changes);
+      events.push(
+        ...newEvents.map((event) => ({
+          ...event,
+          reason: 'more brokers are available to replicate this internal topic',
+        })),
+      );
+    }
+  }
+  return decided(undefined, records, events);
+}
+
+/** Spreads the preferred leaders. Otherwise the oldest brokers would coordinate every group. */
+function rotate(replicas: readonly NodeId[], by: number): readonly NodeId[] {
+  const first = by % replicas.length;
+  return [...replicas.slice(first), ...replicas.slice(0, first)];
+}
+
+function withAddedReplicas(
+  image: MetadataImage,
+  { partition }: HostedPartition,
+  extra: Map<NodeId, number>,
+  full: ReadonlySet<NodeId>,
+): readonly NodeId[] {
+  let { replicas } = partition;
+  while (replicas.length < defaultReplicationFactor) {
+    const next = chooseReplacement(image, { ...partition, replicas }, undefined, { extra, full });
+    if (next === undefined) break;
+    extra.set(next, (extra.get(next) ?? 0) + 1);
+    replicas = [...replicas, next];
+  }
+  return replicas;
+}

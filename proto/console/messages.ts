@@ -1,0 +1,185 @@
+/**
+ * The JSON messages that a node sends to the web console. The feed is a stream of server-sent
+ * events: a snapshot followed by deltas. This module has only types, so the browser never loads it.
+ *
+ * - A message with `isFull` replaces all earlier state.
+ * - Within a stream, a topic's `handle` is stable and never reused.
+ * - A row replaces the previous row for the same topic, partition or replica.
+ */
+
+/** The first message of each stream. */
+export interface HelloMessage {
+  readonly kind: 'hello';
+  /** The node that serves the feed. */
+  readonly node: number;
+  readonly clusterId: string;
+}
+
+export interface StateMessage {
+  readonly kind: 'state';
+  readonly isFull: boolean;
+  /** The node's wall-clock time in epoch milliseconds. */
+  readonly wallMs: number;
+  readonly revision: number;
+  /** The node has lost contact with the controllers, so its metadata may be out of date. */
+  readonly isStale: boolean;
+  readonly controller: number | null;
+  readonly term: number;
+  /** Always the complete list. */
+  readonly nodes: readonly NodeRow[];
+  readonly topics: readonly TopicRow[];
+  /** Handles of deleted topics. */
+  readonly deletedTopics: readonly number[];
+  readonly partitions: readonly PartitionRow[];
+  readonly replicas: readonly ReplicaRow[];
+}
+
+export interface NodeRow {
+  readonly id: number;
+  readonly address: string;
+  readonly rack: string;
+  /** The broker's state in the metadata, or `controller` for a controller-only node. */
+  readonly state: 'active' | 'fenced' | 'stopping' | 'controller';
+  readonly intent: string;
+  readonly voter: 'active' | 'voter' | 'learner' | null;
+  readonly leaders: number;
+  readonly replicas: number;
+  /** Age of `stats` in milliseconds, or null if the node has never reported. */
+  readonly statsAgeMs: number | null;
+  /** Address of the node's own web console, or empty. */
+  readonly http: string;
+  readonly stats: NodeStats | null;
+}
+
+/** Counters are cumulative since the process started. */
+export interface NodeStats {
+  readonly isReady: boolean;
+  readonly residentBytes: number;
+  readonly loopDelayUs: number;
+  readonly producedBytes: number;
+  readonly producedRecords: number;
+  readonly fetchedBytes: number;
+  /** Histogram of produce latencies; see `latencyBucketsMs`. */
+  readonly produceMs: readonly number[];
+}
+
+export interface TopicRow {
+  readonly handle: number;
+  readonly name: string;
+  readonly isInternal: boolean;
+}
+
+/** The committed metadata of a partition. `topic` is a topic handle. */
+export interface PartitionRow {
+  readonly topic: number;
+  readonly partition: number;
+  readonly leader: number | null;
+  readonly leaderEpoch: number;
+  readonly partitionEpoch: number;
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+  /** The effective min ISR, which depends on this partition's replica count. */
+  readonly minInsyncReplicas: number;
+  readonly isUnderReplicated: boolean;
+  readonly elr: readonly number[];
+  readonly semiSync: readonly number[];
+  readonly suspects: readonly number[];
+}
+
+/** The offsets that a replica reports for itself. `leadingEpoch` is -1 unless it leads. */
+export type ReplicaRow = readonly [
+  topic: number,
+  partition: number,
+  node: number,
+  logStart: number,
+  logEnd: number,
+  storedEnd: number,
+  watermark: number,
+  leadingEpoch: number,
+];
+
+/** Events from the active controller's event journal. */
+export interface EventsMessage {
+  readonly kind: 'events';
+  readonly events: readonly EventRow[];
+}
+
+export interface EventRow {
+  /** Unique only within one journal. Each active controller starts its own. */
+  readonly sequence: number;
+  /** The term in which the journal was read. */
+  readonly term: number;
+  /** The metadata revision of the event. Unlike `wallMs`, it never decreases. */
+  readonly revision: number;
+  readonly wallMs: number;
+  readonly kind: string;
+  readonly subject: string;
+  readonly reason: string;
+  readonly evidence: Readonly<Record<string, string>>;
+}
+
+export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
+
+/** Response of /api/records. */
+export interface RecordsResponse {
+  readonly records: readonly RecordView[];
+  /** The response stopped at its record or byte limit before reaching the high watermark. */
+  readonly isTruncated: boolean;
+}
+
+export interface RecordView {
+  readonly offset: string;
+  readonly timestamp: number;
+  readonly leaderEpoch: number;
+  readonly key: FieldView | null;
+  readonly value: FieldView | null;
+  /** May hold fewer than `headerCount` headers. */
+  readonly headers: readonly (readonly [name: string, value: FieldView | null])[];
+  readonly headerCount: number;
+}
+
+/** A key, value or header for display. `isTruncated` marks truncation, and `bytes` is the full size. */
+export interface FieldView {
+  readonly form: 'text' | 'hex';
+  readonly shown: string;
+  readonly bytes: number;
+  readonly isTruncated: boolean;
+}
+
+/** Response of /api/groups. */
+export interface GroupsResponse {
+  /** Total number of groups. */
+  readonly count: number;
+  /** The first groups in name order. */
+  readonly groups: readonly GroupView[];
+}
+
+export interface GroupView {
+  readonly group: string;
+  readonly state: string;
+  readonly members: readonly { readonly member: string; readonly held: readonly string[] }[];
+  readonly partitions: readonly {
+    readonly topic: string;
+    readonly partition: number;
+    readonly member: string;
+    readonly committed: string | null;
+    readonly highWatermark: string | null;
+    readonly lagRecords: string | null;
+    readonly lagMs: number | null;
+  }[];
+}
+
+/** A fault injection action. Available only if the cluster's launcher provides controls. */
+export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'heal' | 'restart';
+
+/** Response of /api/controls: the actions currently available for each node. */
+export interface ControlsResponse {
+  readonly nodes: readonly ControlledNode[];
+}
+
+export interface ControlledNode {
+  readonly id: number;
+  /** The injected fault, or `running` if there is none. */
+  readonly condition: 'running' | 'killed' | 'paused' | 'isolated' | 'slowed' | 'starting';
+  readonly offers: readonly NodeAction[];
+}

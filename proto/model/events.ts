@@ -1,0 +1,48 @@
+/** The kinds of cluster events that controllers record in the event journal. */
+export const eventKinds = [
+  'cluster-formed',
+  'controller-elected',
+  'controller-cut-off',
+  'broker-registered',
+  'broker-fenced',
+  'broker-unfenced',
+  'broker-stopping',
+  'broker-intent-changed',
+  'broker-removed',
+  'address-shared',
+  'topic-created',
+  'topic-deleted',
+  'topic-altered',
+  'partitions-added',
+  'isr-changed',
+  'semi-sync-changed',
+  'hand-over-asked',
+  'hand-over-cancelled',
+  'round-opened',
+  'round-waiting',
+  'leader-elected',
+  'unclean-election',
+  'reassignment-started',
+  'reassignment-cancelled',
+  'reassignment-advanced',
+  'voters-changed',
+  'voter-storage-lost',
+  'features-finalised',
+] as const;
+
+export type EventKind = (typeof eventKinds)[number];
+
+/** The position of an event in the event journal. Comparable across controllers. */
+export interface EventPosition {
+  readonly revision: number;
+  readonly sequence: number;
+}
+
+/**
+ * Orders events by revision, then by sequence. Each controller numbers its own events, but all
+ * events of one revision come from the same controller.
+ */
+export function isEventBefore(a: EventPosition, b: EventPosition): boolean {
+  if (a.revision !== b.revision) return a.revision < b.revision;
+  return a.sequence < b.sequence;
+}

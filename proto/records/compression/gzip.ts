@@ -1,0 +1,23 @@
+import { gunzipSync, gzipSync } from 'node:zlib';
+import type { BatchError } from '../batch-error.ts';
+import type { CompressionCodec } from './codec.ts';
+import { tooLarge } from './codec.ts';
+
+export const gzipCodec: CompressionCodec = {
+  id: 1,
+  compress: (bytes) => gzipSync(bytes),
+  decompress: (bytes, maxBytes) =>
+    catchOutputLimit(maxBytes, () => gunzipSync(bytes, { maxOutputLength: maxBytes })),
+};
+
+/** Converts the error that zlib throws on reaching `maxOutputLength` to a `BatchError`. */
+export function catchOutputLimit(maxBytes: number, run: () => Buffer): Buffer | BatchError {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof RangeError && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
+      return tooLarge(maxBytes);
+    }
+    throw error;
+  }
+}

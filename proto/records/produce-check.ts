@@ -1,0 +1,128 @@
+/**
+ * Validates a produced batch before it is appended (bad-input cases F14 to F16). Only the header
+ * and checksum are checked. Consumers validate the records when they decode them.
+ *
+ * Producers may set no attribute other than the codec. The base offset and leader epoch that they
+ * send are overwritten.
+ */
+import { limits } from '../model/limits.ts';
+import { type BatchError, batchError } from './batch-error.ts';
+import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
+import { attributeBits, batchHeaderBytes, minRecordBytes } from './batch-layout.ts';
+import { decompressionLimit } from './compression/codecs.ts';
+
+export interface ProduceLimits {
+  /** The topic's `max.message.bytes`, applied to the batch as sent. */
+  readonly maxBatchBytes: number;
+  /** The wall-clock time, used to reject timestamps too far in the future. */
+  readonly nowMs: number;
+}
+
+/** Checks that the span holds exactly one valid batch, and returns its header. Never throws. */
+export function checkProducedBatch(
+  bytes: Buffer,
+  span: { readonly at: number; readonly end: number },
+  produceLimits: ProduceLimits,
+): BatchHeader | BatchError {
+  if (span.end - span.at > produceLimits.maxBatchBytes) {
+    return batchError(
+      'RECORD_TOO_LARGE',
+      `batch of ${span.end - span.at} bytes exceeds the topic's max.message.bytes of ${produceLimits.maxBatchBytes}`,
+    );
+  }
+  const header = readBatchHeader(bytes, span.at, span.end);
+  if (header.kind === 'error') return header;
+  if (header.kind === 'torn') {
+    return batchError('CORRUPT_BATCH', `incomplete batch: expected ${header.bytesNeeded} bytes`);
+  }
+  if (header.byteLength !== span.end - span.at) {
+    return batchError(
+      'CORRUPT_BATCH',
+      'unexpected bytes after the record batch; expected exactly one batch',
+    );
+  }
+  if (!crcMatches(bytes, header))
+    return batchError('CORRUPT_BATCH', 'record batch checksum mismatch');
+  return (
+    checkRecordCount(header) ??
+    checkAttributes(header) ??
+    checkProducer(header) ??
+    checkTimestamps(header, produceLimits) ??
+    header
+  );
+}
+
+function checkRecordCount(header: BatchHeader): BatchError | undefined {
+  // The count is not verified by decompressing, so keep a tiny batch from claiming billions of
+  // offsets.
+  const maxBytes = decompressionLimit(header.byteLength - batchHeaderBytes);
+  if (header.recordCount * minRecordBytes > maxBytes) {
+    return batchError(
+      'CORRUPT_BATCH',
+      `${header.recordCount} records cannot fit in the decompression limit of ${maxBytes} bytes`,
+    );
+  }
+  if (header.recordCount > 0 && header.recordCount === header.lastOffsetDelta + 1) return undefined;
+  return batchError(
+    'INVALID_RECORD',
+    `record count ${header.recordCount} is inconsistent with last offset delta ${header.lastOffsetDelta}`,
+  );
+}
+
+function checkAttributes(header: BatchHeader): BatchError | undefined {
+  const { attributes } = header;
+  if ((attributes & attributeBits.control) !== 0) {
+    return batchError('INVALID_RECORD', 'a client may not write control batches');
+  }
+  if ((attributes & attributeBits.transactional) !== 0) {
+    return batchError('INVALID_RECORD', 'transactional batches are not supported');
+  }
+  if ((attributes & attributeBits.logAppendTime) !== 0) {
+    return batchError('INVALID_RECORD', 'a client may not set the log append time attribute');
+  }
+  if ((attributes & ~attributeBits.codec) !== 0) {
+    return batchError('INVALID_RECORD', `unknown batch attributes 0x${attributes.toString(16)}`);
+  }
+  return undefined;
+}
+
+/** With producer ID -1, the epoch and sequence are ignored, since Kafka clients differ on them. */
+function checkProducer(header: BatchHeader): BatchError | undefined {
+  if (header.producerId === -1) return undefined;
+  if (header.producerId >= 0 && header.producerEpoch >= 0 && header.baseSequence >= 0) {
+    return undefined;
+  }
+  return batchError(
+    'INVALID_RECORD',
+    `producer ID ${header.producerId}, epoch ${header.producerEpoch} and sequence ${header.baseSequence} must not be negative`,
+  );
+}
+
+function formatSeconds(ms: number): string {
+  return `${Math.round(ms / 1000)} s`;
+}
+
+function checkTimestamps(
+  header: BatchHeader,
+  produceLimits: ProduceLimits,
+): BatchError | undefined {
+  const { baseTimestamp: first, maxTimestamp: latest } = header;
+  if (first < -1 || latest < -1)
+    return batchError('INVALID_TIMESTAMP', 'batch timestamp is negative');
+  // Some encoders leave this unset because Kafka corrects it. Retention and time lookups rely on
+  // it.
+  if (latest < first) {
+    return batchError(
+      'INVALID_TIMESTAMP',
+      `batch max timestamp ${latest} is below its base timestamp ${first}; set it to the newest record's timestamp`,
+    );
+  }
+  if (latest <= produceLimits.nowMs + limits.maxTimestampAheadMs) return undefined;
+  const [ahead, limit] = [latest - produceLimits.nowMs, limits.maxTimestampAheadMs].map(
+    formatSeconds,
+  );
+  return batchError(
+    'INVALID_TIMESTAMP',
+    `timestamp ${latest} is ${ahead} ahead of this broker's clock (limit: ${limit}); check the producer's and the broker's clocks`,
+  );
+}

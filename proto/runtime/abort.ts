@@ -1,0 +1,29 @@
+import { setMaxListeners } from 'node:events';
+
+/**
+ * Adds an abort listener and disables Node's listener-leak warning for the signal, since one signal
+ * may cover hundreds of in-flight calls. The caller must remove the listener when it is done.
+ */
+export function listenForAbort(signal: AbortSignal, onAbort: () => void): void {
+  try {
+    setMaxListeners(0, signal);
+  } catch {
+    // Test environments with browser globals use their own AbortSignal, which never warns.
+  }
+  signal.addEventListener('abort', onAbort, { once: true });
+}
+
+/**
+ * Aborts `controller` when `signal` aborts, and returns a function that stops forwarding. Unlike
+ * `AbortSignal.any`, this works with signals from other implementations.
+ */
+export function forwardAbort(
+  controller: AbortController,
+  signal: AbortSignal | undefined,
+): () => void {
+  if (signal === undefined) return () => undefined;
+  const onAbort = (): void => controller.abort(signal.reason);
+  if (signal.aborted) onAbort();
+  else listenForAbort(signal, onAbort);
+  return () => signal.removeEventListener('abort', onAbort);
+}

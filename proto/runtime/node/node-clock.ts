@@ -1,0 +1,33 @@
+/** The system clock. */
+import type { Clock, Timer } from '../clock.ts';
+
+/** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
+const maxTimerMs = 2 ** 31 - 1;
+
+export const nodeClock: Clock = {
+  now: () => performance.now(),
+  wall: () => Date.now(),
+  after: (ms, callback) => startTimer(performance.now() + ms, callback),
+  soon: (callback) => {
+    setImmediate(callback);
+  },
+};
+
+/** Delays of at least this length get 1 ms extra, to avoid re-arming a timer that fired early. */
+const coarseMs = 20;
+
+function startTimer(dueMs: number, callback: () => void): Timer {
+  let timer: NodeJS.Timeout;
+  const arm = (remainingMs: number): void => {
+    const ms = Math.ceil(remainingMs) + (remainingMs >= coarseMs ? 1 : 0);
+    timer = setTimeout(onTimeout, Math.min(maxTimerMs, Math.max(0, ms)));
+  };
+  const onTimeout = (): void => {
+    const remainingMs = dueMs - performance.now();
+    // Node rounds delays down to whole milliseconds and can fire early, which Clock forbids.
+    if (remainingMs <= 0) callback();
+    else arm(remainingMs);
+  };
+  arm(dueMs - performance.now());
+  return { cancel: () => clearTimeout(timer) };
+}

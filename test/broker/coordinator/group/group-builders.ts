@@ -1,0 +1,42 @@
+import type { JoinRequest } from '../../../../broker/coordinator/group/core/membership.ts';
+import type { MetadataImage } from '../../../../proto/metadata/image.ts';
+import { record } from '../../../../proto/metadata/records.ts';
+import { partitionNumber, type TopicId, topicId } from '../../../../proto/model/ids.ts';
+import { after, clusterOf, state, uuid } from '../../../proto/metadata/metadata-builders.ts';
+
+/** A stable topic ID derived from the first letter of the name. */
+export function topicIdFor(name: string): TopicId {
+  return topicId(uuid(name.charCodeAt(0)));
+}
+
+/** Builds an image from a map of topic name to partition count. */
+export function imageWithTopics(topics: Readonly<Record<string, number>>): MetadataImage {
+  let image = clusterOf(1);
+  for (const [name, count] of Object.entries(topics)) {
+    const partitions = Array.from({ length: count }, (_, index) =>
+      state([1], { partition: partitionNumber(index) }),
+    );
+    const isInternal = name.startsWith('__');
+    const config = new Map<string, string>();
+    const created = { topicId: topicIdFor(name), name, isInternal, config, partitions };
+    image = after(image, record('topicCreated', created));
+  }
+  return image;
+}
+
+export function joinRequest(
+  member: string,
+  topics: readonly string[],
+  overrides: Partial<JoinRequest> = {},
+): JoinRequest {
+  return {
+    member,
+    instance: '',
+    clientHost: '',
+    subscription: { topics, pattern: '' },
+    sessionTimeoutMs: 10_000,
+    assignor: '',
+    generation: 0,
+    ...overrides,
+  };
+}

@@ -1,0 +1,97 @@
+/** A group shard on an in-memory log that the test acknowledges by hand. */
+import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
+import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
+import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
+import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
+import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { nextBatch } from '../../../../proto/records/batch-header.ts';
+import { openBatch } from '../../../../proto/records/open-batch.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
+import { imageWithTopics, topicIdFor } from './group-builders.ts';
+
+type Done = (failure: ErrorCode | undefined) => void;
+
+/** Pass `batches` to another log to simulate a failover. */
+class FakeLog implements CoordinatorLog {
+  readonly isLeader = true;
+  isLeaseHeld = true;
+  isWritable = true;
+  /** Makes appends fail synchronously. */
+  failure: ErrorCode | undefined;
+  readonly batches: Buffer[];
+  readonly #waiting: Done[] = [];
+
+  constructor(batches: readonly Buffer[] = []) {
+    this.batches = [...batches];
+  }
+
+  get blockedBy(): CoordinatorLog['blockedBy'] {
+    return this.isWritable ? undefined : 'NOT_ENOUGH_REPLICAS';
+  }
+
+  append(batch: Buffer, done: Done): void {
+    if (this.failure !== undefined) return done(this.failure);
+    this.batches.push(batch);
+    this.#waiting.push(done);
+  }
+
+  acknowledge(failure?: ErrorCode): void {
+    for (const done of this.#waiting.splice(0)) done(failure);
+  }
+
+  load(onRecord: Parameters<CoordinatorLog['load']>[0]): Promise<void> {
+    for (const batch of this.batches) {
+      const header = nextBatch(batch, 0);
+      const cursor = header.kind === 'batch' ? openBatch(batch, header) : undefined;
+      if (cursor === undefined || 'kind' in cursor)
+        throw new Error('the fake log holds an invalid batch');
+      while (cursor.next()) onRecord(cursor);
+    }
+    return Promise.resolve();
+  }
+}
+
+export class FakeConnection implements MemberConnection {
+  /** The generation and partition count of each assignment received. */
+  readonly assignments: (readonly [number, number])[] = [];
+  ended: HighwaterError | 'cleanly' | undefined;
+
+  assign(generation: number, partitions: ReadonlyMap<string, number>): void {
+    this.assignments.push([generation, partitions.size]);
+  }
+
+  end(error: HighwaterError | undefined): void {
+    this.ended = error ?? 'cleanly';
+  }
+}
+
+const image = imageWithTopics({ a: 4 });
+export const key = partitionKey(topicIdFor('a'), 0);
+
+export async function loadShard(
+  batches: readonly Buffer[] = [],
+  imageNow = () => image,
+  busyBytes?: number,
+) {
+  const time = new VirtualTime();
+  const clock = time.clockFor('node');
+  const log = new FakeLog(batches);
+  const failures: ErrorCode[] = [];
+  const shard = new GroupShard({
+    log,
+    clock,
+    image: imageNow,
+    busyBytes,
+    logger: silentLogger,
+    onFailed: (code) => failures.push(code),
+  });
+  await shard.load();
+  return { time, log, shard, failures };
+}
+
+export function commitRequest(member: string, generation: number, at: number) {
+  const one = { partition: key, offset: offset(at), leaderEpoch: leaderEpoch(1) };
+  return { member, generation, offsets: [{ ...one, note: '', committedAtMs: 0 }] };
+}

@@ -1,0 +1,66 @@
+import { describe, expect, it } from 'vitest';
+import { formatEvent, parseElection } from '../../../broker/demo/journal.ts';
+import { quantile } from '../../../broker/demo/recording.ts';
+
+function event(evidence: Record<string, string>, kind = 'leader-elected') {
+  return {
+    sequence: 1,
+    wallMs: 0,
+    kind,
+    subject: 'orders/0',
+    reason: 'leader-lost',
+    evidence,
+    revision: 9,
+  };
+}
+
+describe('parseElection', () => {
+  it('parses the leader, the epoch and every election report', () => {
+    const seen = parseElection(
+      event({ leader: '3', leaderEpoch: '5', answers: '1: epoch 4 end 90, 3: epoch 4 end 100' }),
+    );
+    expect(seen).toEqual({
+      leader: 3,
+      epoch: 5,
+      reports: [
+        { node: 1, epoch: 4, end: 90, isSuspect: false },
+        { node: 3, epoch: 4, end: 100, isSuspect: false },
+      ],
+      best: 3,
+    });
+  });
+
+  it('ranks reports by epoch, then end offset, and ignores suspect replicas', () => {
+    const answers = '1: epoch 4 end 90, 2: epoch 9 end 900 suspect, 3: epoch 3 end 100';
+    expect(parseElection(event({ leader: '3', leaderEpoch: '5', answers }))?.best).toBe(1);
+  });
+
+  it('accepts any of the tied replicas as the winner', () => {
+    const answers = '1: epoch 4 end 90, 3: epoch 4 end 90';
+    for (const leader of ['1', '3'])
+      expect(parseElection(event({ leader, leaderEpoch: '5', answers }))?.best).toBe(
+        Number(leader),
+      );
+  });
+
+  it('returns undefined for other kinds of event', () => {
+    expect(parseElection(event({}, 'isr-changed'))).toBeUndefined();
+  });
+});
+
+describe('formatEvent', () => {
+  it('drops decimal places and empty evidence', () => {
+    expect(formatEvent(event({ silentMs: '47.279', elr: '', isr: '1,2' }))).toBe(
+      'leader-elected orders/0: leader-lost (silentMs 47; isr 1,2)',
+    );
+  });
+});
+
+describe('quantile', () => {
+  it('returns the nearest-rank value, or NaN for an empty sample', () => {
+    expect(quantile([5, 1, 3], 0.5)).toBe(3);
+    expect(quantile([5, 1, 3], 0.99)).toBe(5);
+    expect(quantile([5, 1, 3], 0)).toBe(1);
+    expect(quantile([], 0.5)).toBeNaN();
+  });
+});

@@ -1,0 +1,30 @@
+import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { createNodeConfig, type NodeConfig } from '../../../proto/model/node-settings.ts';
+
+/** Starts a single-node cluster on free loopback ports, the way `highwater server` would. */
+export function startSingleNode(
+  data: string,
+  settings: Readonly<Record<string, string>> = {},
+  host = '127.0.0.1',
+): Promise<RunningNode> {
+  const config = singleNodeConfig(data, settings, host);
+  return startNode(config, createNodeMachine(config), new AbortController().signal);
+}
+
+export function singleNodeConfig(
+  data: string,
+  settings: Readonly<Record<string, string>> = {},
+  host = '127.0.0.1',
+): NodeConfig {
+  return createNodeConfig({
+    data,
+    quorum: `1@${host}:1`,
+    listen: `${host}:0`,
+    'peer-listen': `${host}:0`,
+    'http-listen': `${host}:0`,
+    'disk-reserve-bytes': '0',
+    'log-level': 'silent',
+    ...settings,
+  });
+}

@@ -1,1 +1,0 @@
-export { History } from '../../broker/main/fleet/history.ts';

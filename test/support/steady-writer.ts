@@ -1,1 +1,0 @@
-export { SteadyWriter } from '../../broker/main/fleet/steady-writer.ts';
