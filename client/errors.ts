@@ -1,6 +1,22 @@
-/** Converts and combines the failures of individual attempts into the error a caller sees. */
+/** Classifies failures, and combines those of individual attempts into the error a caller sees. */
 import type { Failure } from '../proto/generated/highwater/v1/common.ts';
 import { asMaybeWritten, HighwaterError, isErrorCode } from '../proto/model/errors.ts';
+
+/**
+ * Thrown by a handler to skip its remaining retries. The record goes straight to the dead-letter
+ * topic or, if there is none, ends the run.
+ */
+export class NonRetriableError extends Error {
+  override name = 'NonRetriableError';
+  /** Any error with this property set to false is treated the same way. */
+  readonly retriable = false;
+}
+
+/** False for an error marked with `retriable: false`, whatever its class. */
+export function isRetriable(error: unknown): boolean {
+  if (typeof error !== 'object' || error === null) return true;
+  return !('retriable' in error) || error.retriable !== false;
+}
 
 /**
  * The error that ends a series of attempts. If an earlier attempt may have been applied, the

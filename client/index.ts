@@ -72,6 +72,7 @@ export type {
   TopicPartition,
 } from './consumer/consumer-options.ts';
 export type { DeadLetterOptions, RecordHandler, RunOptions } from './consumer/handler-runner.ts';
+export { NonRetriableError } from './errors.ts';
 export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
 export type {

@@ -7,6 +7,7 @@ import { inspect } from 'node:util';
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
+import { isRetriable } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { ProducerRecord } from '../producer/producer-record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
@@ -193,7 +194,8 @@ class RetryingHandler {
         return;
       } catch (error) {
         if (this.#deadLetter === undefined || shouldStop()) throw error;
-        if (attempt >= retries) return this.#sendToDeadLetter(item, error, this.#deadLetter);
+        if (attempt >= retries || !isRetriable(error))
+          return this.#sendToDeadLetter(item, error, this.#deadLetter);
         await this.#pause(retryPauseMs, shouldStop);
         if (shouldStop()) throw error;
       }
