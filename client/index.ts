@@ -54,6 +54,12 @@ export type {
   RemovalProgress,
 } from './admin/reassignments.ts';
 export type {
+  BrokerDetails,
+  PartitionStats,
+  TopicStats,
+  TopicStatsOptions,
+} from './admin/statistics.ts';
+export type {
   ListOptions,
   PartitionInfo,
   ReplicaProgressInfo,

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
-import { AdminApi } from './admin/admin-api.ts';
+import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import type { ControllerGateway } from './controller-gateway.ts';
 import { FetchApi } from './fetch/fetch-api.ts';
@@ -23,13 +23,14 @@ export interface BrokerApi {
   readonly admin: AdminApi;
 }
 
-export interface BrokerApiOptions extends AdmissionOptions {
+export interface BrokerApiOptions
+  extends AdmissionOptions,
+    Pick<AdminApiOptions, 'storage' | 'settings'> {
   readonly nodeId: NodeId;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
   readonly coordinator: GroupCoordinator;
-  readonly isDiskFull: () => boolean;
 }
 
 /**

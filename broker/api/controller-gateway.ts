@@ -14,9 +14,17 @@ export interface ControllerGateway {
   ): Promise<AdminChangeResult<Kind>>;
   /** Returns a metadata revision that includes everything committed before the call. */
   committedRevision(wait: ControllerWait): Promise<Revision>;
+  /** Resolves only once a majority of the voters has confirmed the active controller. */
+  voterLiveness(wait: ControllerWait): Promise<VoterLiveness>;
   /** Reserves a block of producer IDs for this broker. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>;
   readEvents(query: EventQuery): EventCursor;
+}
+
+/** The voters that did and did not respond to the active controller within the election timeout. */
+export interface VoterLiveness {
+  readonly responsive: readonly NodeId[];
+  readonly unresponsive: readonly NodeId[];
 }
 
 export interface ControllerWait {

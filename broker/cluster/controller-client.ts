@@ -17,11 +17,11 @@ import type {
   ControllerWait,
   EventCursor,
   EventQuery,
+  VoterLiveness,
 } from '../api/controller-gateway.ts';
 import type { MetadataSource } from '../api/metadata-source.ts';
 import { responseDeadline } from '../api/request.ts';
-import type { ControllerLinks } from './controller-links.ts';
-import { isTransient } from './controller-links.ts';
+import { type ControllerLinks, isTransient } from './controller-links.ts';
 import { EventJournalReader, type EventJournalSource } from './event-journal-reader.ts';
 
 export interface ControllerClientOptions {
@@ -74,7 +74,12 @@ export class ControllerClient implements ControllerGateway {
   }
 
   async committedRevision(wait: ControllerWait): Promise<Revision> {
-    return (await this.#callWithRetries(controlMethods.readCommitted, {}, wait)).revision;
+    const request = { withVoters: false };
+    return (await this.#callWithRetries(controlMethods.readCommitted, request, wait)).revision;
+  }
+
+  voterLiveness(wait: ControllerWait): Promise<VoterLiveness> {
+    return this.#callWithRetries(controlMethods.readCommitted, { withVoters: true }, wait);
   }
 
   async allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }> {

@@ -3,6 +3,7 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
+import type { SettingDescription } from '../../proto/model/setting.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { createBrokerApi } from '../api/broker-api.ts';
@@ -46,6 +47,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
+  readonly settings: readonly SettingDescription[];
   onFailure(error: unknown): void;
 }
 
@@ -66,7 +68,10 @@ export class BrokerRole {
     this.#cluster = new ClusterMember(
       { ...options, clock, logger, bootId },
       {
-        onImage: (image, change) => this.metadata.remember(image, change),
+        onImage: (image, change) => {
+          this.metadata.remember(image, change);
+          this.traffic.prune(image);
+        },
         openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
         updateReplicas: (image) => this.#replicaManager?.apply(image),
         onLease: (isHeld) => this.#replicaManager?.leaseChanged(isHeld),
@@ -155,7 +160,8 @@ export class BrokerRole {
       traffic: this.traffic,
       coordinator: this.#groups,
       partitions: hostedPartitions(nodeId, image, replicas),
-      isDiskFull: () => replicas()?.maintenance.space.isOutOfSpace ?? false,
+      storage: replicas,
+      settings: this.#options.settings,
     });
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
   }

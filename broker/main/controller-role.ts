@@ -14,7 +14,7 @@ import { JournalFollower } from '../../controller/events/journal-follower.ts';
 import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { resignLeadership, whenActive, whenRemoved } from '../../controller/raft/leadership.ts';
 import { Quorum } from '../../controller/raft/quorum.ts';
-import { countUnresponsiveVoters } from '../../controller/raft/status.ts';
+import { unresponsiveVoters } from '../../controller/raft/status.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
@@ -141,7 +141,7 @@ export class ControllerRole {
   }
 
   unresponsiveVoters(forMs: number): number {
-    return countUnresponsiveVoters(this.quorum.status, forMs);
+    return unresponsiveVoters(this.quorum.status, forMs).length;
   }
 
   get #isVoter(): boolean {

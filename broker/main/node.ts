@@ -241,6 +241,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
+      settings: config.described,
       onFailure: this.#fail,
     });
     this.#rpc = this.#machine.createRpcServer(

@@ -113,6 +113,7 @@ type ReadOnlyLog = Pick<
   ReplicaLog,
   | 'startOffset'
   | 'endOffset'
+  | 'bytes'
   | 'unstoredBytes'
   | 'read'
   | 'borrow'

@@ -110,6 +110,11 @@ export class ReplicaLog implements LogListener {
     return this.#log.nodeBacklog.whenHalfFree(() => !this.#isBehind);
   }
 
+  /** The size of all segments. */
+  get bytes(): number {
+    return this.#log.bytes;
+  }
+
   get unstoredBytes(): number {
     return this.#log.unstoredBytes;
   }

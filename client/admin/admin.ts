@@ -21,6 +21,13 @@ import {
   type RemovalProgress,
 } from './reassignments.ts';
 import {
+  type BrokerDetails,
+  fetchBrokerDetails,
+  fetchTopicStats,
+  type TopicStats,
+  type TopicStatsOptions,
+} from './statistics.ts';
+import {
   type ListOptions,
   type SettingValue,
   TopicAdmin,
@@ -72,6 +79,14 @@ export interface Admin {
   /** Lists all topics, including internal ones, sorted by name. */
   listTopics(options?: ListOptions): Promise<readonly TopicSummary[]>;
   /**
+   * Returns the offsets, sizes and traffic counters of topics, sorted by name. Sends one cheap
+   * request to each broker. A broker that does not respond within `timeoutMs` (default 2000) is
+   * left out, and the figures that only it knows are undefined.
+   *
+   * @throws `UNKNOWN_TOPIC` if `options.topic` does not exist.
+   */
+  topicStats(options?: TopicStatsOptions): Promise<readonly TopicStats[]>;
+  /**
    * Deletes the records below offset `before`, which must not exceed the high watermark. Resolves
    * once they are gone from every replica that could become leader.
    *
@@ -83,6 +98,12 @@ export interface Admin {
   ): Promise<{ readonly logStartOffset: bigint }>;
   /** Returns the brokers, voters and partition health, as known to the responding broker. */
   describeCluster(limits?: CallLimits): Promise<ClusterInfo>;
+  /**
+   * Asks one broker for its disk use and settings.
+   *
+   * @throws `UNKNOWN_BROKER` if the broker is not registered.
+   */
+  describeBroker(node: number, limits?: CallLimits): Promise<BrokerDetails>;
   /**
    * Starts transferring all leaderships away from a broker, which keeps its replicas. Follow the
    * progress with {@link Admin.leaving}. Set `undo` to cancel a drain or a removal.
@@ -158,8 +179,10 @@ export function createAdmin(context: ClientContext): Admin {
     addPartitions: (name, partitions, limits) => topics.addPartitions(name, partitions, limits),
     describeTopic: (name, limits) => topics.describe(name, limits),
     listTopics: (options) => topics.list(options),
+    topicStats: (options) => fetchTopicStats(context, options),
     deleteRecords: (target, limits) => topics.deleteRecords(target, limits),
     describeCluster: (limits) => cluster.describe(limits),
+    describeBroker: (node, limits) => fetchBrokerDetails(context, node, limits),
     drain: (node, options) => cluster.drain(node, options),
     remove: (node, limits) => cluster.remove(node, limits),
     leaving: (node, limits) => getLeavingProgress(context, node, limits),

@@ -55,7 +55,9 @@ export interface GroupMemberInfo {
   readonly member: string;
   /** Static instance ID, or empty for a dynamic member. */
   readonly instance: string;
-  /** The address that the member connects from. */
+  /** The `clientId` that the member connected with, or empty. */
+  readonly clientId: string;
+  /** The IP address that the member connects from. Empty while it is disconnected. */
   readonly clientHost: string;
   /** Partitions that the member currently owns, as `topic/partition`. */
   readonly held: readonly string[];
@@ -315,10 +317,11 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
     state,
     generation: BigInt(generation),
     assignor,
-    members: members.map(({ member, instance, clientHost, owned, assigned }) => ({
+    members: members.map(({ member, instance, clientHost, remoteHost, owned, assigned }) => ({
       member,
       instance,
-      clientHost,
+      clientId: clientHost,
+      clientHost: remoteHost,
       held: partitionNames(owned),
       target: partitionNames(assigned),
     })),

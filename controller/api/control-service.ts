@@ -25,6 +25,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { EventJournal } from '../events/event-journal.ts';
 import { EventQueryThrottle } from '../events/event-query-throttle.ts';
 import type { Quorum } from '../raft/quorum.ts';
+import { unresponsiveVoters } from '../raft/status.ts';
 import type { ClusterMonitor } from '../state/cluster-monitor.ts';
 import { decideAlterPartitions } from '../state/core/alter-partitions.ts';
 import { decideHeartbeat } from '../state/core/brokers/heartbeat.ts';
@@ -71,7 +72,9 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
         readEvents(options, request, (count) => throttle.admit(count, deadlineMs)),
       ),
-      controlHandler(controlMethods.readCommitted, () => readCommitted(options)),
+      controlHandler(controlMethods.readCommitted, ({ withVoters }) =>
+        readCommitted(options, withVoters),
+      ),
       controlHandler(controlMethods.readCallers, () =>
         Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
       ),
@@ -96,9 +99,19 @@ function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
 }
 
 /** Returns the latest committed revision by a linearizable read (rule B4.14). */
-async function readCommitted({ quorum, machine }: ControlServiceOptions) {
+async function readCommitted(
+  { quorum, machine, electionMs }: ControlServiceOptions,
+  withVoters: boolean,
+) {
   await quorum.readIndex();
-  return { revision: machine.image.revision };
+  const { revision } = machine.image;
+  if (!withVoters) return { revision, responsive: [], unresponsive: [] };
+  const { status } = quorum;
+  const unresponsive = unresponsiveVoters(status, electionMs);
+  const responsive = status.voters
+    .map(({ nodeId }) => nodeId)
+    .filter((node) => !unresponsive.includes(node));
+  return { revision, responsive, unresponsive };
 }
 
 async function register({ queue, monitor }: ControlServiceOptions, request: RegisterBrokerRequest) {

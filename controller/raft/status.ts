@@ -50,12 +50,14 @@ export function buildStatus(state: RaftState, now: number, appliedIndex: LogInde
   };
 }
 
-/** Leader only: counts the voters that have not responded for more than `forMs`. */
-export function countUnresponsiveVoters(
+/** Leader only: returns the voters that have not responded for more than `forMs`. */
+export function unresponsiveVoters(
   { voters, lastContactAt, now }: QuorumStatus,
   forMs: number,
-): number {
-  return voters.filter(({ id }) => now - (lastContactAt.get(id) ?? now) > forMs).length;
+): NodeId[] {
+  return voters
+    .filter(({ id }) => now - (lastContactAt.get(id) ?? now) > forMs)
+    .map(({ nodeId }) => nodeId);
 }
 
 /**

@@ -10,6 +10,7 @@ import { limits } from './limits.ts';
 import {
   formatSettingError,
   type SettingDefinition,
+  type SettingDescription,
   type SettingType,
   unknownSetting,
   validateSetting,
@@ -34,7 +35,7 @@ const matching = (pattern: RegExp, expected: string): SettingType => ({
   expected,
 });
 
-const optionalPath = matching(/^.*$/s, 'a path');
+const credentialPath = matching(/^.*$/s, 'a path');
 const listenAddress = matching(
   /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/,
   'host:port (port 0 picks a free port)',
@@ -175,13 +176,13 @@ const definitions = {
     'Minimum level of log messages.',
   ),
   'tls-cert': define(
-    optionalPath,
+    credentialPath,
     '',
     "This node's certificate chain (PEM). Enables TLS, together with tls-key.",
   ),
-  'tls-key': define(optionalPath, '', "This node's private key (PEM)."),
+  'tls-key': define(credentialPath, '', "This node's private key (PEM)."),
   'tls-ca': define(
-    optionalPath,
+    credentialPath,
     '',
     'CA certificates (PEM) for verifying nodes and clients. Without it, peer links are not encrypted.',
   ),
@@ -191,7 +192,7 @@ const definitions = {
     'Whether clients must present a certificate signed by tls-ca. Nodes always must.',
   ),
   'tokens-file': define(
-    optionalPath,
+    credentialPath,
     '',
     'File of bearer tokens, with one "token principal role,role" entry per line.',
   ),
@@ -295,7 +296,22 @@ function toConfig(text: (name: SettingName) => string) {
     tokensFile: path('tokens-file'),
     dashboard: text('dashboard') as 'auto' | 'on' | 'off',
     insecureListen: text('insecure-listen') === 'true',
+    described: describeSettings(text),
   };
+}
+
+/** The effective settings as clients may see them, without the locations of credentials. */
+function describeSettings(text: (name: SettingName) => string): readonly SettingDescription[] {
+  return nodeSettings.map(({ name, type, description, default: defaultValue }) => {
+    const value = text(name as SettingName);
+    const isHidden = type === credentialPath && value !== '';
+    return {
+      name,
+      value: isHidden ? '(hidden)' : value,
+      isDefault: value === defaultValue,
+      meaning: description,
+    };
+  });
 }
 
 function parseQuorum(text: string): readonly QuorumVoter[] {

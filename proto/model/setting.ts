@@ -25,6 +25,14 @@ export interface SettingDefinition {
   readonly description: string;
 }
 
+/** A setting with its effective value. */
+export interface SettingDescription {
+  readonly name: string;
+  readonly value: string;
+  readonly isDefault: boolean;
+  readonly meaning: string;
+}
+
 /** A rejected setting, with a description of the values that would be valid. */
 export interface SettingError {
   readonly name: string;

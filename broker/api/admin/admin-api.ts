@@ -1,4 +1,7 @@
+import { topicNamed } from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
@@ -9,9 +12,10 @@ import type {
   AdminChangeResult,
   ControllerGateway,
   EventPage,
+  VoterLiveness,
 } from '../controller-gateway.ts';
 import { checkNotInternal, type HostedPartitions } from '../hosted-partitions.ts';
-import type { MetadataSource } from '../metadata-source.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
   type RequestContext,
@@ -26,6 +30,13 @@ import {
   type TopicDescription,
 } from './descriptions.ts';
 import { EventSession, type EventSubscription } from './event-session.ts';
+import {
+  type DiskUsage,
+  diskUsage,
+  type LocalStorage,
+  type TopicUsage,
+  usageByTopic,
+} from './log-usage.ts';
 
 export interface AdminApiOptions {
   readonly admission: Admission;
@@ -33,7 +44,9 @@ export interface AdminApiOptions {
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
   readonly clock: Clock;
-  readonly isDiskFull: () => boolean;
+  /** Returns undefined until the broker has caught up with the metadata. */
+  readonly storage: () => LocalStorage | undefined;
+  readonly settings: readonly SettingDescription[];
 }
 
 /**
@@ -86,7 +99,38 @@ export class AdminApi {
 
   describeCluster(context: RequestContext): ClusterDescription {
     this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
-    return describeCluster(this.#options.metadata, this.#options.isDiskFull());
+    const { metadata, storage } = this.#options;
+    return describeCluster(metadata, storage()?.maintenance.space.isOutOfSpace ?? false);
+  }
+
+  /** Confirms the quorum, and waits until this broker's descriptions are at least as recent. */
+  async describeQuorum(context: RequestContext): Promise<VoterLiveness> {
+    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    const liveness = await this.#options.controller.voterLiveness(context);
+    await waitForLatestMetadata(this.#options, context);
+    return liveness;
+  }
+
+  describeBroker(context: RequestContext): DiskUsage & Pick<AdminApiOptions, 'settings'> {
+    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    return { ...diskUsage(this.#storage()), settings: this.#options.settings };
+  }
+
+  /** Describes this broker's replicas of one topic, or of all topics if `name` is undefined. */
+  describeLogs(context: RequestContext, name: string | undefined): TopicUsage[] {
+    const { admission, metadata } = this.#options;
+    admission.authorize(
+      context,
+      'read',
+      name === undefined ? { kind: 'cluster' } : { kind: 'topic', name },
+    );
+    const replicas = [...this.#storage().replicas()];
+    if (name === undefined) return usageByTopic(replicas, admission.traffic);
+    const topic = topicNamed(metadata.image, name);
+    return usageByTopic(
+      replicas.filter(({ topicId }) => topicId === topic?.topicId),
+      admission.traffic,
+    );
   }
 
   /** Opens a stream of the controller's event journal. Each request on it replaces the query. */
@@ -96,5 +140,14 @@ export class AdminApi {
   ): StreamSession<EventSubscription> {
     this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
     return new EventSession(stream, this.#options);
+  }
+
+  #storage(): LocalStorage {
+    const storage = this.#options.storage();
+    if (storage !== undefined) return storage;
+    throw new HighwaterError(
+      'CONTROLLER_NOT_AVAILABLE',
+      'this broker has not registered with a controller since it started',
+    );
   }
 }

@@ -18,6 +18,7 @@ import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
+import type { SettingDescription } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import {
   type MeasurementDeadline,
@@ -67,12 +68,7 @@ export interface TopicDescription {
   readonly topicId: TopicId;
   readonly name: string;
   readonly partitions: readonly PartitionDescription[];
-  readonly settings: readonly {
-    name: string;
-    value: string;
-    isDefault: boolean;
-    meaning: string;
-  }[];
+  readonly settings: readonly SettingDescription[];
 }
 
 interface PartitionDescription extends PartitionImage {

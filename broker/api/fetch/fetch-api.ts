@@ -51,7 +51,10 @@ export class FetchApi {
     const results = await new DelayedFetch(entries, request, context, admission.unsentReads).run(
       clock,
     );
-    admission.traffic.recordFetch(totalBatchBytes(results));
+    results.forEach(({ topicId, batchBytes, nextOffset }, index) => {
+      const from = request.partitions[index]?.offset ?? nextOffset;
+      if (batchBytes > 0) admission.traffic.recordFetch(topicId, batchBytes, nextOffset - from);
+    });
     return results;
   }
 

@@ -217,7 +217,11 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
         if (step.isFromDisk) message.diskBytes += retainedBytes(step.read.buffers);
         batchBytes += step.data.batchBytes;
         this.#creditBytes -= step.data.batchBytes;
-        this.#options.admission.traffic.recordFetch(step.data.batchBytes);
+        this.#options.admission.traffic.recordFetch(
+          step.data.topicId,
+          step.data.batchBytes,
+          step.records,
+        );
         if (reader.isDone) this.#stop(step.data);
       } else if (step.kind === 'failed') {
         this.#notices.push(step.data);

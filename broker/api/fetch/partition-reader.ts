@@ -76,6 +76,8 @@ export type ReadStep =
       readonly kind: 'batches';
       readonly data: PartitionData;
       readonly read: LogRead;
+      /** The number of offsets read, including any that compaction has removed. */
+      readonly records: number;
       readonly isFromDisk: boolean;
     }
   /**
@@ -209,7 +211,8 @@ export class PartitionReader {
       read.bytes,
       read.endOffset >= range.upTo || this.isDone,
     );
-    return { kind: 'batches', data, read, isFromDisk: prefetched !== undefined };
+    const records = read.endOffset - range.from;
+    return { kind: 'batches', data, read, records, isFromDisk: prefetched !== undefined };
   }
 
   async #awaitDisk(reading: Promise<LogRead>): Promise<number> {

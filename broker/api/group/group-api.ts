@@ -107,6 +107,7 @@ export interface GroupDescription extends Pick<GroupState, 'group' | 'generation
 }
 
 interface MemberDescription extends Pick<JoinRequest, 'member' | 'instance' | 'clientHost'> {
+  readonly remoteHost: string;
   /** The target assignment. It differs from `owned` during a rebalance. */
   readonly assigned: readonly AssignedPartitions[];
   readonly owned: readonly AssignedPartitions[];
@@ -137,7 +138,8 @@ export class GroupApi {
     stream: ClientStream<MemberResponse>,
   ): StreamSession<MemberRequest> {
     const authorize = (group: string): void => this.#authorize(context, 'consume', group);
-    return new MemberStream(stream, { ...this.#options, authorize });
+    const remoteHost = context.connection.replace(/:\d+$/, '');
+    return new MemberStream(stream, { ...this.#options, authorize, remoteHost });
   }
 
   /** Resolves to one result per offset, in request order. */
@@ -209,9 +211,11 @@ export class GroupApi {
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
     return this.#descriptions.run(coordinator.shardFor(group), context, async () => {
       // The shard may have been reloaded while this request was queued.
-      const snapshot = await coordinator
-        .shardFor(group)
-        .read(group, (state) => state && snapshotGroup(state, metadata.image));
+      const shard = coordinator.shardFor(group);
+      const snapshot = await shard.read(
+        group,
+        (state) => state && snapshotGroup(shard, state, metadata.image),
+      );
       if (snapshot === undefined) throw unknownGroup(group);
       const { positions, ...description } = snapshot;
       return {
@@ -308,12 +312,13 @@ export function groupPage<Summary extends { readonly group: string }>(
   return { groups: hasMore ? groups.slice(0, maxGroups) : groups, hasMore };
 }
 
-function snapshotGroup(state: GroupState, image: MetadataImage) {
+function snapshotGroup(shard: GroupShard, state: GroupState, image: MetadataImage) {
   const { group, generation, assignor } = state;
   const members = Array.from(state.members.values(), (member) => ({
     member: member.member,
     instance: member.instance,
     clientHost: member.clientHost,
+    remoteHost: shard.remoteHostOf(group, member.member),
     assigned: groupKeysByTopic(image, member.target),
     owned: groupKeysByTopic(image, member.held.keys()),
   }));

@@ -40,7 +40,7 @@ export type MemberResponse =
     }
   | { readonly kind: 'heartbeat' };
 
-export interface MemberStreamOptions {
+export interface MemberStreamOptions extends Pick<MemberConnection, 'remoteHost'> {
   readonly coordinator: GroupCoordinator;
   readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
   /** Throws unless the client may consume in this group. */
@@ -63,24 +63,29 @@ export class MemberStream implements StreamSession<MemberRequest> {
   #membership: Membership | undefined;
   #canSend = true;
   #bufferedAssignment: MemberResponse | undefined;
-
-  readonly #connection: MemberConnection = {
-    assign: (generation, assigned) => {
-      const partitions = groupKeysByTopic(this.#options.metadata.image, assigned.keys(), assigned);
-      const response = { kind: 'assignment', generation, partitions } as const;
-      if (this.#canSend) this.#send(response);
-      else this.#bufferedAssignment = response;
-    },
-    end: (error) => {
-      this.#membership = undefined;
-      if (error === undefined) this.#stream.end();
-      else this.#stream.cancel(error);
-    },
-  };
+  readonly #connection: MemberConnection;
 
   constructor(stream: ClientStream<MemberResponse>, options: MemberStreamOptions) {
     this.#stream = stream;
     this.#options = options;
+    this.#connection = {
+      remoteHost: options.remoteHost,
+      assign: (generation, assigned) => {
+        const partitions = groupKeysByTopic(
+          this.#options.metadata.image,
+          assigned.keys(),
+          assigned,
+        );
+        const response = { kind: 'assignment', generation, partitions } as const;
+        if (this.#canSend) this.#send(response);
+        else this.#bufferedAssignment = response;
+      },
+      end: (error) => {
+        this.#membership = undefined;
+        if (error === undefined) this.#stream.end();
+        else this.#stream.cancel(error);
+      },
+    };
   }
 
   onRequest(request: MemberRequest): void {

@@ -252,7 +252,7 @@ export class ProduceApi {
     replica.produce(batch, header, options, this.#ackCallback(hosted, write, index, plan.complete));
     // The result cannot tell whether the log grew: a duplicate can time out just like a new batch.
     if (replica.logEndOffset <= endBefore) return 0;
-    admission.traffic.recordProduce(batch.length, header.recordCount);
+    admission.traffic.recordProduce(topic.topicId, batch.length, header.recordCount);
     return Buffer.isBuffer(data) ? batch.length : 0;
   }
 

@@ -135,6 +135,11 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.#sessions.disconnect(group, member, connection, this.#options.clock.now());
   }
 
+  /** The IP address that a member connects from. Empty while it is disconnected. */
+  remoteHostOf(group: string, member: string): string {
+    return this.#sessions.connectionOf(group, member)?.remoteHost ?? '';
+  }
+
   /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
   async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
     this.checkReady();

@@ -76,6 +76,13 @@ function registerAdminService(router: MethodRouter, { admin }: BrokerApi): void 
   router.unary(adminService.describeCluster, (context) =>
     Promise.resolve(admin.describeCluster(context)),
   );
+  router.unary(adminService.describeQuorum, (context) => admin.describeQuorum(context));
+  router.unary(adminService.describeBroker, (context) =>
+    Promise.resolve(admin.describeBroker(context)),
+  );
+  router.unary(adminService.describeLogs, (context, { topic }) =>
+    Promise.resolve({ topics: admin.describeLogs(context, topic || undefined) }),
+  );
   router.stream(adminService.watchEvents, {
     open: admin.openEventSession.bind(admin),
     decode: (request) => request,

@@ -16,7 +16,6 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import type { Partition } from '../../replication/partition.ts';
 import { monitorLoopDelay } from '../metrics/loop-delay.ts';
 import type { NodeView } from '../node-view.ts';
 
@@ -151,7 +150,8 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
     residentBytes: process.memoryUsage.rss(),
     loopDelayUs: Math.round(readLoopDelayMs() * 1_000),
     traffic: { producedBytes, producedRecords, fetchedBytes, produceMs: [...produceMs.counts] },
-    topics: offsetsByTopic(node.replicas()),
+    topics: offsetsByTopic(node),
+    diskFreeBytes: node.maintenance()?.space.freeBytes,
   };
 }
 
@@ -162,17 +162,19 @@ interface Columns extends TopicTelemetry {
   readonly logEnds: Offset[];
   readonly storedEnds: Offset[];
   readonly watermarks: Offset[];
+  readonly sizes: number[];
 }
 
-function offsetsByTopic(replicas: Iterable<Partition>): TopicTelemetry[] {
+function offsetsByTopic(node: NodeView): TopicTelemetry[] {
   const topics = new Map<TopicId, Columns>();
   let count = 0;
-  for (const replica of replicas) {
+  for (const replica of node.replicas()) {
     const { topicId, partition } = replica;
     if (count++ >= maxReplicas) break;
     let topic = topics.get(topicId);
     if (topic === undefined) {
-      topic = emptyColumns(topicId);
+      const traffic = node.traffic.topics.get(topicId);
+      topic = { ...emptyColumns(topicId), traffic: traffic && { ...traffic } };
       topics.set(topicId, topic);
     }
     const epoch = replica.leadership?.epoch;
@@ -182,6 +184,7 @@ function offsetsByTopic(replicas: Iterable<Partition>): TopicTelemetry[] {
     topic.logEnds.push(replica.logEndOffset);
     topic.storedEnds.push(replica.storedOffset);
     topic.watermarks.push(replica.highWatermark);
+    topic.sizes.push(replica.log.bytes);
   }
   return [...topics.values()];
 }
@@ -195,5 +198,6 @@ function emptyColumns(topicId: TopicId): Columns {
     logEnds: [],
     storedEnds: [],
     watermarks: [],
+    sizes: [],
   };
 }

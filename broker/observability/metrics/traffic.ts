@@ -3,7 +3,24 @@
  * updated per message, never per record, to keep the data path fast.
  */
 import { latencyBucketsMs } from '../../../proto/console/latency-buckets.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
 import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+
+export interface TopicTraffic {
+  producedBytes: number;
+  producedRecords: number;
+  fetchedBytes: number;
+  /** Counted by offset, so it includes records that compaction has removed. */
+  fetchedRecords: number;
+}
+
+export const noTraffic: Readonly<TopicTraffic> = {
+  producedBytes: 0,
+  producedRecords: 0,
+  fetchedBytes: 0,
+  fetchedRecords: 0,
+};
 
 export class TrafficStats {
   producedBytes = 0;
@@ -14,6 +31,7 @@ export class TrafficStats {
   readonly produceMs = new LatencyHistogram();
   /** Latency of unary requests, by method. */
   readonly requestMs = new Map<string, LatencyHistogram>();
+  readonly #topics = new Map<TopicId, TopicTraffic>();
   #unsentReads: MemoryBudget | undefined;
 
   /** Bytes read from disk for consumers and still waiting to be sent. */
@@ -25,13 +43,40 @@ export class TrafficStats {
     this.#unsentReads = budget;
   }
 
-  recordProduce(bytes: number, records: number): void {
-    this.producedBytes += bytes;
-    this.producedRecords += records;
+  /** The topics that clients have used on this node. May include deleted ones. */
+  get topics(): ReadonlyMap<TopicId, Readonly<TopicTraffic>> {
+    return this.#topics;
   }
 
-  recordFetch(bytes: number): void {
+  recordProduce(topicId: TopicId, bytes: number, records: number): void {
+    this.producedBytes += bytes;
+    this.producedRecords += records;
+    const topic = this.#topic(topicId);
+    topic.producedBytes += bytes;
+    topic.producedRecords += records;
+  }
+
+  recordFetch(topicId: TopicId, bytes: number, records: number): void {
     this.fetchedBytes += bytes;
+    const topic = this.#topic(topicId);
+    topic.fetchedBytes += bytes;
+    topic.fetchedRecords += records;
+  }
+
+  /** Forgets deleted topics once there are more entries than topics, so most calls do no work. */
+  prune({ topics }: MetadataImage): void {
+    if (this.#topics.size <= topics.size) return;
+    for (const topicId of this.#topics.keys())
+      if (!topics.has(topicId)) this.#topics.delete(topicId);
+  }
+
+  #topic(topicId: TopicId): TopicTraffic {
+    let topic = this.#topics.get(topicId);
+    if (topic === undefined) {
+      topic = { ...noTraffic };
+      this.#topics.set(topicId, topic);
+    }
+    return topic;
   }
 }
 

@@ -38,7 +38,10 @@ export const groupDescribeCommand: Command = {
         `${name}: ${state}, ${members.length} members, generation ${generation}, ${assignor}`,
       );
       if (context.has('members'))
-        context.output.rows(['member', 'instance', 'client', 'held', 'target'], memberRows(group));
+        context.output.rows(
+          ['member', 'instance', 'client', 'host', 'held', 'target'],
+          memberRows(group),
+        );
       else
         context.output.rows(
           ['topic', 'partition', 'committed', 'watermark', 'lag', 'lagBytes', 'lagMs', 'member'],
@@ -124,10 +127,11 @@ async function reportDryRun(
 }
 
 function memberRows({ members }: GroupInfo): Row[] {
-  return members.map(({ member, instance, clientHost, held, target }) => ({
+  return members.map(({ member, instance, clientId, clientHost, held, target }) => ({
     member,
     instance,
-    client: clientHost,
+    client: clientId,
+    host: clientHost,
     held: held.join(' '),
     target: target.join(' '),
   }));

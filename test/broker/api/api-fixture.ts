@@ -42,7 +42,8 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
       () => undefined,
     ),
     coordinator: undefined as never,
-    isDiskFull: () => false,
+    storage: () => undefined,
+    settings: [],
     ...overrides,
     controller: overrides.controller as ControllerGateway,
   });

@@ -30,7 +30,7 @@ describe('ControllerLinks', () => {
     const at = controller.address.nodeId;
     const errorCodes = new Set<string>();
     for (let sent = 0; sent < 2 * limits.maxLinkRequests; sent++) {
-      const read = links.call(at, controlMethods.readCommitted, {}, 5_000);
+      const read = links.call(at, controlMethods.readCommitted, { withVoters: false }, 5_000);
       read.catch(({ code }: HighwaterError) => errorCodes.add(code));
     }
     const beat = links.call(at, controlMethods.heartbeat, HeartbeatRequest.decode(empty), 1_000);

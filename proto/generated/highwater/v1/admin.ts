@@ -855,6 +855,288 @@ export const VoterDescription = {
   },
 };
 
+export interface DescribeQuorumRequest {
+}
+
+export const DescribeQuorumRequest = {
+  write(message: DescribeQuorumRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: DescribeQuorumRequest): readonly Uint8Array[] {
+    return [DescribeQuorumRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeQuorumRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): DescribeQuorumRequest {
+    return decodeMessage('DescribeQuorumRequest', bytes, (reader) => DescribeQuorumRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeQuorumResponse {
+  /** Voters that responded to the active controller within the election timeout. Both lists are
+   * empty if the controller's version does not report this. */
+  readonly responsive: readonly NodeId[];
+  readonly unresponsive: readonly NodeId[];
+}
+
+export const DescribeQuorumResponse = {
+  write(message: DescribeQuorumResponse, writer: Writer): Writer {
+    if (message.responsive.length > 0) { writer.uint32(10).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
+    if (message.unresponsive.length > 0) { writer.uint32(18).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: DescribeQuorumResponse): readonly Uint8Array[] {
+    return [DescribeQuorumResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeQuorumResponse {
+    const responsive_: NodeId[] = [];
+    const unresponsive_: NodeId[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); } checkEnd(reader, stop); break; }
+        case 8: checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); break;
+        case 18: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
+        case 16: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { responsive: responsive_, unresponsive: unresponsive_ };
+  },
+  decode(bytes: Uint8Array): DescribeQuorumResponse {
+    return decodeMessage('DescribeQuorumResponse', bytes, (reader) => DescribeQuorumResponse.read(reader, reader.len));
+  },
+};
+
+export interface DescribeBrokerRequest {
+}
+
+export const DescribeBrokerRequest = {
+  write(message: DescribeBrokerRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: DescribeBrokerRequest): readonly Uint8Array[] {
+    return [DescribeBrokerRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeBrokerRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): DescribeBrokerRequest {
+    return decodeMessage('DescribeBrokerRequest', bytes, (reader) => DescribeBrokerRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeBrokerResponse {
+  /** The total size of the broker's replicas. */
+  readonly logBytes: number;
+  readonly diskFreeBytes: number;
+  /** The broker rejects writes for lack of space. */
+  readonly isDiskFull: boolean;
+  /** The locations of keys, certificates and tokens are given as "(hidden)". */
+  readonly settings: readonly Setting[];
+}
+
+export const DescribeBrokerResponse = {
+  write(message: DescribeBrokerResponse, writer: Writer): Writer {
+    if (message.logBytes !== 0) writeVarint64(writer.uint32(8), 'uint64', message.logBytes);
+    if (message.diskFreeBytes !== 0) writeVarint64(writer.uint32(16), 'uint64', message.diskFreeBytes);
+    if (message.isDiskFull) writer.uint32(24).bool(message.isDiskFull);
+    for (const item of message.settings) Setting.write(item, writer.uint32(34).fork()).ldelim();
+    return writer;
+  },
+  encode(message: DescribeBrokerResponse): readonly Uint8Array[] {
+    return [DescribeBrokerResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeBrokerResponse {
+    let logBytes_: number = 0;
+    let diskFreeBytes_: number = 0;
+    let isDiskFull_: boolean = false;
+    const settings_: Setting[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: logBytes_ = readVarint64(reader, 'uint64', 'log_bytes'); break;
+        case 16: diskFreeBytes_ = readVarint64(reader, 'uint64', 'disk_free_bytes'); break;
+        case 24: isDiskFull_ = reader.bool(); break;
+        case 34: checkListLimit(settings_.length, 'settings'); settings_.push(Setting.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { logBytes: logBytes_, diskFreeBytes: diskFreeBytes_, isDiskFull: isDiskFull_, settings: settings_ };
+  },
+  decode(bytes: Uint8Array): DescribeBrokerResponse {
+    return decodeMessage('DescribeBrokerResponse', bytes, (reader) => DescribeBrokerResponse.read(reader, reader.len));
+  },
+};
+
+export interface DescribeLogsRequest {
+  /** A topic name, or empty for all topics. */
+  readonly topic: string;
+}
+
+export const DescribeLogsRequest = {
+  write(message: DescribeLogsRequest, writer: Writer): Writer {
+    if (message.topic.length > 0) writer.uint32(10).string(message.topic);
+    return writer;
+  },
+  encode(message: DescribeLogsRequest): readonly Uint8Array[] {
+    return [DescribeLogsRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeLogsRequest {
+    let topic_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topic_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topic: topic_ };
+  },
+  decode(bytes: Uint8Array): DescribeLogsRequest {
+    return decodeMessage('DescribeLogsRequest', bytes, (reader) => DescribeLogsRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeLogsResponse {
+  readonly topics: readonly TopicLogs[];
+}
+
+export const DescribeLogsResponse = {
+  write(message: DescribeLogsResponse, writer: Writer): Writer {
+    for (const item of message.topics) TopicLogs.write(item, writer.uint32(10).fork()).ldelim();
+    return writer;
+  },
+  encode(message: DescribeLogsResponse): readonly Uint8Array[] {
+    return [DescribeLogsResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeLogsResponse {
+    const topics_: TopicLogs[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(topics_.length, 'topics', 100000); topics_.push(TopicLogs.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topics: topics_ };
+  },
+  decode(bytes: Uint8Array): DescribeLogsResponse {
+    return decodeMessage('DescribeLogsResponse', bytes, (reader) => DescribeLogsResponse.read(reader, reader.len));
+  },
+};
+
+/** One topic on one broker. The counters cover client traffic since the broker started. */
+export interface TopicLogs {
+  readonly topicId: TopicId;
+  readonly logs: readonly LogDescription[];
+  readonly producedBytes: number;
+  readonly producedRecords: number;
+  readonly fetchedBytes: number;
+  readonly fetchedRecords: number;
+}
+
+export const TopicLogs = {
+  write(message: TopicLogs, writer: Writer): Writer {
+    if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
+    for (const item of message.logs) LogDescription.write(item, writer.uint32(18).fork()).ldelim();
+    if (message.producedBytes !== 0) writeVarint64(writer.uint32(24), 'uint64', message.producedBytes);
+    if (message.producedRecords !== 0) writeVarint64(writer.uint32(32), 'uint64', message.producedRecords);
+    if (message.fetchedBytes !== 0) writeVarint64(writer.uint32(40), 'uint64', message.fetchedBytes);
+    if (message.fetchedRecords !== 0) writeVarint64(writer.uint32(48), 'uint64', message.fetchedRecords);
+    return writer;
+  },
+  encode(message: TopicLogs): readonly Uint8Array[] {
+    return [TopicLogs.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): TopicLogs {
+    let topicId_: TopicId = '' as TopicId;
+    const logs_: LogDescription[] = [];
+    let producedBytes_: number = 0;
+    let producedRecords_: number = 0;
+    let fetchedBytes_: number = 0;
+    let fetchedRecords_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
+        case 18: checkListLimit(logs_.length, 'logs', 100000); logs_.push(LogDescription.read(reader, beginNested(reader))); break;
+        case 24: producedBytes_ = readVarint64(reader, 'uint64', 'produced_bytes'); break;
+        case 32: producedRecords_ = readVarint64(reader, 'uint64', 'produced_records'); break;
+        case 40: fetchedBytes_ = readVarint64(reader, 'uint64', 'fetched_bytes'); break;
+        case 48: fetchedRecords_ = readVarint64(reader, 'uint64', 'fetched_records'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topicId: topicId_, logs: logs_, producedBytes: producedBytes_, producedRecords: producedRecords_, fetchedBytes: fetchedBytes_, fetchedRecords: fetchedRecords_ };
+  },
+  decode(bytes: Uint8Array): TopicLogs {
+    return decodeMessage('TopicLogs', bytes, (reader) => TopicLogs.read(reader, reader.len));
+  },
+};
+
+export interface LogDescription {
+  readonly partition: PartitionNumber;
+  readonly logStart: Offset;
+  /** Absent on a follower, and on a new leader that has not established it yet. */
+  readonly highWatermark?: Offset | undefined;
+  readonly sizeBytes: number;
+}
+
+export const LogDescription = {
+  write(message: LogDescription, writer: Writer): Writer {
+    if (message.partition !== 0) writer.uint32(8).uint32(message.partition);
+    if (message.logStart !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logStart);
+    if (message.highWatermark !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.highWatermark);
+    if (message.sizeBytes !== 0) writeVarint64(writer.uint32(32), 'uint64', message.sizeBytes);
+    return writer;
+  },
+  encode(message: LogDescription): readonly Uint8Array[] {
+    return [LogDescription.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): LogDescription {
+    let partition_: PartitionNumber = 0 as PartitionNumber;
+    let logStart_: Offset = 0 as Offset;
+    let highWatermark_: Offset | undefined = undefined;
+    let sizeBytes_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
+        case 16: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
+        case 24: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
+        case 32: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { partition: partition_, logStart: logStart_, highWatermark: highWatermark_, sizeBytes: sizeBytes_ };
+  },
+  decode(bytes: Uint8Array): LogDescription {
+    return decodeMessage('LogDescription', bytes, (reader) => LogDescription.read(reader, reader.len));
+  },
+};
+
 export interface DrainBrokerRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
@@ -1601,6 +1883,13 @@ export const adminService = {
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
   /** Fails with CONTROLLER_NOT_AVAILABLE if the broker has not registered since it started. */
   describeCluster: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeCluster', request: DescribeClusterRequest, response: DescribeClusterResponse } satisfies UnaryMethod<DescribeClusterRequest, DescribeClusterResponse>,
+  /** Has the active controller confirm that a majority of the voters responds. Fails with
+   * CONTROLLER_NOT_AVAILABLE if that does not happen before the deadline. */
+  describeQuorum: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeQuorum', request: DescribeQuorumRequest, response: DescribeQuorumResponse } satisfies UnaryMethod<DescribeQuorumRequest, DescribeQuorumResponse>,
+  /** Returns the responding broker's disk use and settings. */
+  describeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeBroker', request: DescribeBrokerRequest, response: DescribeBrokerResponse } satisfies UnaryMethod<DescribeBrokerRequest, DescribeBrokerResponse>,
+  /** Returns the offsets, sizes and traffic of the responding broker's replicas. Reads only memory. */
+  describeLogs: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeLogs', request: DescribeLogsRequest, response: DescribeLogsResponse } satisfies UnaryMethod<DescribeLogsRequest, DescribeLogsResponse>,
   /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
   /** Starts reassigning all replicas of a broker, which is unregistered once it has none. */

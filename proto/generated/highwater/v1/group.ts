@@ -122,6 +122,7 @@ export interface MemberHello {
   readonly assignor: string;
   /** From 1 second to 10 minutes; 0 means 15 seconds. */
   readonly sessionTimeoutMs: number;
+  /** A name for the client in group descriptions. The official client sends its client ID. */
   readonly clientHost: string;
   /** The latest generation that this member has seen. If the group was deleted since, it resumes
    * with a higher one. */
@@ -841,11 +842,14 @@ export const DescribeGroupResponse = {
 export interface GroupMember {
   readonly member: string;
   readonly instance: string;
+  /** The name that the member sent in MemberHello: its client ID. */
   readonly clientHost: string;
   /** The partitions that the member will own once the rebalance completes. */
   readonly assigned: readonly TopicPartitions[];
   /** The partitions that the member owns now. */
   readonly owned: readonly TopicPartitions[];
+  /** The IP address that the member connects from. Empty while it is disconnected. */
+  readonly remoteHost: string;
 }
 
 export const GroupMember = {
@@ -855,6 +859,7 @@ export const GroupMember = {
     if (message.clientHost.length > 0) writer.uint32(26).string(message.clientHost);
     for (const item of message.assigned) TopicPartitions.write(item, writer.uint32(34).fork()).ldelim();
     for (const item of message.owned) TopicPartitions.write(item, writer.uint32(42).fork()).ldelim();
+    if (message.remoteHost.length > 0) writer.uint32(50).string(message.remoteHost);
     return writer;
   },
   encode(message: GroupMember): readonly Uint8Array[] {
@@ -866,6 +871,7 @@ export const GroupMember = {
     let clientHost_: string = '';
     const assigned_: TopicPartitions[] = [];
     const owned_: TopicPartitions[] = [];
+    let remoteHost_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -874,11 +880,12 @@ export const GroupMember = {
         case 26: clientHost_ = countValue(reader.string()); break;
         case 34: checkListLimit(assigned_.length, 'assigned', 100000); assigned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         case 42: checkListLimit(owned_.length, 'owned', 100000); owned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
+        case 50: remoteHost_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { member: member_, instance: instance_, clientHost: clientHost_, assigned: assigned_, owned: owned_ };
+    return { member: member_, instance: instance_, clientHost: clientHost_, assigned: assigned_, owned: owned_, remoteHost: remoteHost_ };
   },
   decode(bytes: Uint8Array): GroupMember {
     return decodeMessage('GroupMember', bytes, (reader) => GroupMember.read(reader, reader.len));

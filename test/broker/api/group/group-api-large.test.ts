@@ -26,7 +26,7 @@ function groupWith(commits: Readonly<Record<string, number>>): GroupState {
 function served(group: GroupState, image: MetadataImage) {
   const read = (_: string, select: (state: GroupState) => unknown) =>
     Promise.resolve(select(group));
-  return serveGroups({ read }, image);
+  return serveGroups({ read, remoteHostOf: () => '' }, image);
 }
 
 describe('GroupApi with a very large group', () => {

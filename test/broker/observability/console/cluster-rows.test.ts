@@ -26,7 +26,7 @@ const report: ReadTelemetryResponse = {
   ...{ http: '', ready: true, residentBytes: 0, loopDelayUs: 0, traffic: undefined },
   topics: topics.map((id) => ({
     ...{ topicId: id, partitions, leading: zeros, logStarts: zeros },
-    ...{ logEnds: zeros, storedEnds: zeros, watermarks: zeros },
+    ...{ logEnds: zeros, storedEnds: zeros, watermarks: zeros, sizes: zeros },
   })),
 };
 

@@ -1109,24 +1109,29 @@ export const RecordedEvent = {
 
 /** Asks the active controller for a revision that covers everything committed before this request. */
 export interface ReadCommittedRequest {
+  /** Also asks which voters respond. */
+  readonly withVoters: boolean;
 }
 
 export const ReadCommittedRequest = {
   write(message: ReadCommittedRequest, writer: Writer): Writer {
+    if (message.withVoters) writer.uint32(8).bool(message.withVoters);
     return writer;
   },
   encode(message: ReadCommittedRequest): readonly Uint8Array[] {
     return [ReadCommittedRequest.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): ReadCommittedRequest {
+    let withVoters_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
+        case 8: withVoters_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return {  };
+    return { withVoters: withVoters_ };
   },
   decode(bytes: Uint8Array): ReadCommittedRequest {
     return decodeMessage('ReadCommittedRequest', bytes, (reader) => ReadCommittedRequest.read(reader, reader.len));
@@ -1135,11 +1140,16 @@ export const ReadCommittedRequest = {
 
 export interface ReadCommittedResponse {
   readonly revision: Revision;
+  /** Voters that responded within the election timeout. */
+  readonly responsive: readonly NodeId[];
+  readonly unresponsive: readonly NodeId[];
 }
 
 export const ReadCommittedResponse = {
   write(message: ReadCommittedResponse, writer: Writer): Writer {
     if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
+    if (message.responsive.length > 0) { writer.uint32(18).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
+    if (message.unresponsive.length > 0) { writer.uint32(26).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: ReadCommittedResponse): readonly Uint8Array[] {
@@ -1147,15 +1157,21 @@ export const ReadCommittedResponse = {
   },
   read(reader: Reader, end: number): ReadCommittedResponse {
     let revision_: Revision = 0 as Revision;
+    const responsive_: NodeId[] = [];
+    const unresponsive_: NodeId[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        case 18: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); } checkEnd(reader, stop); break; }
+        case 16: checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); break;
+        case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
+        case 24: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_ };
+    return { revision: revision_, responsive: responsive_, unresponsive: unresponsive_ };
   },
   decode(bytes: Uint8Array): ReadCommittedResponse {
     return decodeMessage('ReadCommittedResponse', bytes, (reader) => ReadCommittedResponse.read(reader, reader.len));
