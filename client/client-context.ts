@@ -1,8 +1,10 @@
 import type { AdminCalls } from './admin/admin-calls.ts';
+import { ClientLog } from './client-log.ts';
 import type { ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
 import type { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import type { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import type { Session } from './session.ts';
+import type { ClientCounters } from './stats.ts';
 
 /** The components that the producers, consumers, readers and admin API of one client share. */
 export interface ClientContext {
@@ -11,6 +13,8 @@ export interface ClientContext {
   readonly metadata: MetadataWatcher;
   readonly calls: AdminCalls;
   readonly offsets: ListOffsetsBatcher;
+  readonly log: ClientLog;
+  readonly counters: ClientCounters;
   /** The default session of the client's producers and readers. */
   readonly session: Session;
 }

@@ -9,6 +9,7 @@ import { AdminCalls } from './admin/admin-calls.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
 import type { PartitionRef } from './admin/reassignments.ts';
 import type { ClientContext } from './client-context.ts';
+import { ClientLog, type ClientLogger } from './client-log.ts';
 import { connectError } from './connect-errors.ts';
 import { type ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
 import { observeConnector } from './connection/observed-connector.ts';
@@ -22,6 +23,7 @@ import { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';
+import { type ClientStats, createCounters } from './stats.ts';
 import { formatValue, isHostPort } from './validation.ts';
 import { abortError } from './waiting.ts';
 
@@ -44,6 +46,11 @@ export interface ClientOptions {
    * @defaultValue 10000
    */
   readonly connectTimeoutMs?: number;
+  /**
+   * A pino-compatible logger for warnings, rebalances and retries, or false to log nothing.
+   * @defaultValue warnings go to `process.emitWarning`
+   */
+  readonly logger?: ClientLogger | false;
   /** Cancels connecting. It has no effect once the client is connected. */
   readonly signal?: AbortSignal;
 }
@@ -75,16 +82,26 @@ export class Client implements AsyncDisposable {
 
   /** @internal */
   constructor(runtime: ClientRuntime, options: ClientOptions) {
+    const log = new ClientLog(runtime, options.logger);
     const channels = new ConnectionPool(
-      this.#monitorReachability(runtime),
+      this.#monitorReachability(runtime, log),
       requestHeaders(options),
     );
     const metadata = new MetadataWatcher({ runtime, channels, brokers: options.brokers });
-    const calls = new AdminCalls(runtime, channels, metadata);
+    const calls = new AdminCalls(runtime, channels, metadata, log);
     const offsets = new ListOffsetsBatcher(channels, runtime);
     const session = new Session();
     metadata.onChange(() => session.forgetDeleted(metadata.view.topicsById));
-    this.#context = { runtime, channels, metadata, calls, offsets, session };
+    this.#context = {
+      runtime,
+      channels,
+      metadata,
+      calls,
+      offsets,
+      log,
+      counters: createCounters(),
+      session,
+    };
     this.groups = new GroupAdmin(this.#context);
     this.admin = createAdmin(this.#context);
   }
@@ -117,6 +134,19 @@ export class Client implements AsyncDisposable {
    */
   get outage(): HighwaterError | undefined {
     return this.#context.metadata.outage;
+  }
+
+  /** Returns counters, buffer sizes and consumer lag, without contacting a broker. */
+  stats(): ClientStats {
+    const resources = [...this.#resources];
+    const producers = resources.filter((resource) => resource instanceof Producer);
+    const consumers = resources.filter((resource) => resource instanceof Consumer);
+    return {
+      isConnected: !this.#isClosed && this.outage === undefined,
+      ...this.#context.counters,
+      sendBufferBytes: producers.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0),
+      consumers: consumers.map((consumer) => consumer.stats()),
+    };
   }
 
   /** Whether the broker is fenced, according to the cached metadata. */
@@ -182,7 +212,7 @@ export class Client implements AsyncDisposable {
     await this.#context.channels.close();
   }
 
-  #monitorReachability({ connector, clock, warn }: ClientRuntime): RpcConnector {
+  #monitorReachability({ connector, clock, warn }: ClientRuntime, log: ClientLog): RpcConnector {
     if (warn === undefined) return connector;
     const monitor = new ReachabilityMonitor({
       clock,
@@ -193,7 +223,7 @@ export class Client implements AsyncDisposable {
         const brokers = [...this.#context.metadata.view.brokers.values()];
         return brokers.find((broker) => !broker.fenced && formatHostPort(broker) === address);
       },
-      warn: (text) => warn(text, { code: 'HIGHWATER_BROKER_UNREACHED' }),
+      warn: (text) => log.warn('HIGHWATER_BROKER_UNREACHED', text),
     });
     return observeConnector(connector, (address, purpose) => monitor.observeCall(address, purpose));
   }

@@ -11,6 +11,7 @@ import { nodeClock } from '../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../proto/runtime/node/node-random.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
+import { ClientLog } from './client-log.ts';
 import { explainExpiry } from './connect-errors.ts';
 import type { ClientRuntime } from './connection/connection-pool.ts';
 import { observeConnector } from './connection/observed-connector.ts';
@@ -32,6 +33,7 @@ const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   token: true,
   clientId: true,
   connectTimeoutMs: true,
+  logger: true,
   signal: true,
   tls: true,
 };
@@ -54,7 +56,8 @@ const warn: NonNullable<ClientRuntime['warn']> = (text, options) =>
 export async function connect(options: ConnectOptions): Promise<Client> {
   const { tls: tlsOption } = validateOptions(options, 'connect');
   rejectUnknownOptions(options, optionNames, 'connect');
-  const tls = tlsOption === undefined ? undefined : reloadingTls(tlsOption);
+  const log = new ClientLog({ clock: nodeClock, warn }, options.logger);
+  const tls = tlsOption === undefined ? undefined : reloadingTls(tlsOption, log);
   const grpc = new GrpcConnector({ clock: nodeClock, ...(tls === undefined ? {} : { tls }) });
   // The connector also treats null as "no certificate".
   const certificate = (): string | Buffer | undefined => tls?.().certificate ?? undefined;
@@ -68,7 +71,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     warn,
   };
   return openClient(
-    { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector) : connector },
+    { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector, log) : connector },
     options,
   );
 }
@@ -96,16 +99,16 @@ function diagnoseExpiredCertificate(
  * Warns once when a token is sent in plaintext beyond loopback. Checks every dialed address,
  * because a bootstrap broker on loopback may advertise remote ones.
  */
-function warnOnPlaintextToken(connector: RpcConnector): RpcConnector {
+function warnOnPlaintextToken(connector: RpcConnector, log: ClientLog): RpcConnector {
   let hasWarned = false;
   return {
     connect(address, purpose) {
       const host = parseHostPort(address)?.host ?? address;
       if (!hasWarned && !isLoopback(host)) {
         hasWarned = true;
-        warn(
+        log.warn(
+          'HIGHWATER_PLAIN_TOKEN',
           `The token is sent to ${address} without TLS, so anyone on that network can read and use it. Set the tls option (--tls-ca on the command line).`,
-          { code: 'HIGHWATER_PLAIN_TOKEN' },
         );
       }
       return connector.connect(address, purpose);
@@ -117,7 +120,7 @@ function warnOnPlaintextToken(connector: RpcConnector): RpcConnector {
  * Returns a function that yields the latest valid TLS settings. The certificate and key may be read
  * halfway through a renewal, so invalid settings are ignored with one warning.
  */
-function reloadingTls(tlsOption: ClientTls | (() => ClientTls)): () => ClientTls {
+function reloadingTls(tlsOption: ClientTls | (() => ClientTls), log: ClientLog): () => ClientTls {
   const load = typeof tlsOption === 'function' ? tlsOption : () => tlsOption;
   let current = validateTls(load());
   let hasWarned = false;
@@ -129,7 +132,7 @@ function reloadingTls(tlsOption: ClientTls | (() => ClientTls)): () => ClientTls
       hasWarned = false;
     } catch (caught) {
       const text = `Could not reload the TLS settings; new connections use the previous certificates: ${String(caught)}`;
-      if (!hasWarned) warn(text, { code: 'HIGHWATER_TLS_NOT_RENEWED' });
+      if (!hasWarned) log.warn('HIGHWATER_TLS_NOT_RENEWED', text);
       hasWarned = true;
     }
     return current;

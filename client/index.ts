@@ -70,6 +70,7 @@ export type {
   TopicSummary,
 } from './admin/topic-admin.ts';
 export type { Client } from './client.ts';
+export type { ClientLogger } from './client-log.ts';
 export { type ConnectOptions, connect } from './connect.ts';
 export type { Consumer } from './consumer/consumer.ts';
 export type {
@@ -77,7 +78,12 @@ export type {
   ConsumerOptions,
   TopicPartition,
 } from './consumer/consumer-options.ts';
-export type { DeadLetterOptions, RecordHandler, RunOptions } from './consumer/handler-runner.ts';
+export type {
+  DeadLetterOptions,
+  RecordHandler,
+  RetryOptions,
+  RunOptions,
+} from './consumer/handler-runner.ts';
 export { NonRetriableError } from './errors.ts';
 export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
@@ -95,3 +101,9 @@ export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
 export { Session } from './session.ts';
+export type {
+  ClientCounters,
+  ClientStats,
+  ConsumerPartitionStats,
+  ConsumerStats,
+} from './stats.ts';

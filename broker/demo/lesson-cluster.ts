@@ -38,7 +38,10 @@ export class LessonCluster {
   }
 
   static async open(processes: ProcessCluster): Promise<LessonCluster> {
-    return new LessonCluster(processes, await connect({ brokers: processes.brokers }));
+    return new LessonCluster(
+      processes,
+      await connect({ brokers: processes.brokers, logger: false }),
+    );
   }
 
   node(id: number): ProcessNode {

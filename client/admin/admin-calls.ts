@@ -8,6 +8,7 @@ import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/err
 import type { Revision } from '../../proto/model/offset.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { ClientLog, describeCause, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { finalError, isDenial, moreInformativeError } from '../errors.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -37,8 +38,15 @@ export class AdminCalls {
   readonly #machine: ClientRuntime;
   readonly #channels: ConnectionPool;
   readonly #metadata: MetadataWatcher;
+  readonly #log: ClientLog;
 
-  constructor(machine: ClientRuntime, channels: ConnectionPool, metadata: MetadataWatcher) {
+  constructor(
+    machine: ClientRuntime,
+    channels: ConnectionPool,
+    metadata: MetadataWatcher,
+    log: ClientLog,
+  ) {
+    this.#log = log;
     this.#machine = machine;
     this.#channels = channels;
     this.#metadata = metadata;
@@ -61,7 +69,8 @@ export class AdminCalls {
   ): Promise<Response> {
     const { clock, random } = this.#machine;
     const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
-    const deadlineMs = clock.now() + timeoutMs;
+    const startedMs = clock.now();
+    const deadlineMs = startedMs + timeoutMs;
     let candidate = this.#metadata.address;
     let lastError: HighwaterError | undefined;
     try {
@@ -70,6 +79,7 @@ export class AdminCalls {
         this.#channels.checkOpen();
         const remainingMs = deadlineMs - clock.now();
         if (remainingMs <= 0) throw lastError ?? noBrokerError(this.#metadata.lastError);
+        if (clock.now() - startedMs >= stallMs) this.#warnStalled(method.path, lastError);
         // A slow call may be legitimate. Probe the metadata stream to see if the broker is alive.
         const probeTimer = clock.after(probeAfterMs, () => this.#metadata.requestUpdate());
         let address: string | undefined;
@@ -147,6 +157,11 @@ export class AdminCalls {
   ): Promise<void> {
     const deadlineMs = this.#machine.clock.now() + timeoutMs;
     await this.#metadata.waitFor((view) => view.revision >= revision, deadlineMs, signal);
+  }
+
+  #warnStalled(method: string, err = this.#metadata.lastError): void {
+    const message = `The ${method} request is still being retried: ${describeCause(err)}`;
+    this.#log.warnPeriodically('HIGHWATER_REQUEST_STALLED', message, { method, err });
   }
 }
 

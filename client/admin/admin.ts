@@ -53,7 +53,7 @@ export interface Admin {
   /**
    * Creates a topic and returns its ID.
    *
-   * @throws `TOPIC_EXISTS` if the name is taken.
+   * @throws `TOPIC_EXISTS` if the name is taken, unless `ifNotExists` is set.
    */
   createTopic(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }>;
   /** Deletes a topic and all of its records. */

@@ -1,5 +1,6 @@
 /** Admin operations on topics. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { isUnderReplicated, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
@@ -8,6 +9,7 @@ import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { selectPartitions } from '../reader/offset-resolver.ts';
 import {
+  formatValue,
   invalidRequest,
   rejectUnknownOptions,
   validateCount,
@@ -52,6 +54,13 @@ export interface TopicSpec {
    * @defaultValue false
    */
   readonly validateOnly?: boolean;
+  /**
+   * Returns the existing topic's ID instead of failing with `TOPIC_EXISTS`. That topic keeps its
+   * partitions and settings, even if they differ from these.
+   *
+   * @defaultValue false
+   */
+  readonly ifNotExists?: boolean;
 }
 
 const specNames: Readonly<Record<keyof TopicSpec, true>> = {
@@ -61,6 +70,7 @@ const specNames: Readonly<Record<keyof TopicSpec, true>> = {
   config: true,
   assignment: true,
   validateOnly: true,
+  ifNotExists: true,
 };
 
 /** The replication progress of one replica. */
@@ -168,8 +178,28 @@ export class TopicAdmin {
   }
 
   async create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
-    const { assignment, name } = validateOptions(spec, 'topic');
+    const { name, ifNotExists = false } = validateOptions(spec, 'topic');
     rejectUnknownOptions(spec, specNames, 'topic');
+    if (typeof ifNotExists !== 'boolean')
+      throw invalidRequest(`ifNotExists ${formatValue(ifNotExists)}: expected true or false`);
+    try {
+      return await this.#create(spec, limits);
+    } catch (caught) {
+      if (!ifNotExists || HighwaterError.from(caught).code !== 'TOPIC_EXISTS') throw caught;
+      // Linearizable, because another client may have created the topic a moment ago.
+      const { topics } = await this.#calls.call(
+        metadataService.getMetadata,
+        { topics: [name], minRevision: this.#metadata.view.revision, linearizable: true },
+        limits,
+      );
+      const existing = topics.find((topic) => topic.name === name);
+      // The topic is missing only if it has been deleted since.
+      return existing === undefined ? this.#create(spec, limits) : { topicId: existing.topicId };
+    }
+  }
+
+  async #create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
+    const { assignment, name } = spec;
     if (typeof name !== 'string') throw invalidRequest('topic name must be a string');
     const { replicationFactor: factor } = spec;
     const { topicId } = await this.#calls.change(

@@ -9,7 +9,7 @@ import { connect } from '../connect.ts';
 import { isHostPort } from '../validation.ts';
 import { integerOption } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
-import { reportOutages } from './progress.ts';
+import { reportOutages, warningLogger } from './progress.ts';
 
 /** Options accepted by every command that connects to a cluster. */
 export const clusterOptions: readonly CommandOption[] = [
@@ -74,7 +74,7 @@ export async function withClient<Result>(
     ...(token === undefined ? {} : { token }),
   };
   const client = await (context.machine === undefined
-    ? connect({ ...options, ...(tls === undefined ? {} : { tls }) })
+    ? connect({ ...options, logger: warningLogger(context), ...(tls === undefined ? {} : { tls }) })
     : openClient(context.machine, options));
   const clock = commandClock(context);
   const quorumCheck = clock.after(

@@ -3,6 +3,7 @@
  * messages an outage would look like a hang. The `report*` watchers run until they are disposed.
  */
 import type { Client } from '../client.ts';
+import type { ClientLogger } from '../client-log.ts';
 import type { ProducerRetry } from '../producer/producer-options.ts';
 import { effectiveReadFrom } from '../reader/fetcher.ts';
 import type { Reader } from '../reader/reader.ts';
@@ -111,4 +112,16 @@ function checkPeriodically(context: CommandContext, check: () => void): Disposab
   };
   let timer = clock.after(checkIntervalMs, tick);
   return { [Symbol.dispose]: () => timer.cancel() };
+}
+
+/** Prints the client's warnings, except about stalls, which the commands report themselves. */
+export function warningLogger({ output }: CommandContext): ClientLogger {
+  const ignore = (): void => undefined;
+  return {
+    debug: ignore,
+    info: ignore,
+    warn({ code = '' }: { code?: string }, message) {
+      if (!/_(SEND|FETCH|REQUEST)_STALLED$/.test(code)) output.note(`warning: ${message}`);
+    },
+  };
 }

@@ -10,6 +10,7 @@ import type { Assignment, TopicPartitions } from '../../proto/generated/highwate
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { describeCause, stallMs } from '../client-log.ts';
 import { formatPartition, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import type { Fetcher } from '../reader/fetcher.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
@@ -224,10 +225,10 @@ export class AssignmentManager {
 
   /** Ownership errors are not reported: committing is then up to the new owner. */
   async #commitLast(owned: OwnedPartition): Promise<void> {
-    const { handled } = owned.tracker;
+    const position = owned.tracker.commitPosition;
     const { committer, isAutoCommitting, onCommitFailed } = this.#options;
-    if (handled !== undefined && isAutoCommitting())
-      await committer.commit(owned, handled).catch((caught: unknown) => {
+    if (position !== undefined && isAutoCommitting())
+      await committer.commit(owned, position).catch((caught: unknown) => {
         const error = HighwaterError.from(caught);
         if (!transientCodes.has(error.code)) onCommitFailed(error);
       });
@@ -236,6 +237,8 @@ export class AssignmentManager {
 
   async #open(added: readonly AssignedPartition[]): Promise<void> {
     const sessionEpoch = this.#sessionEpoch;
+    const { context, settings } = this.#options;
+    const startedMs = context.runtime.clock.now();
     for (const entry of added)
       this.#opening.set(partitionKey(entry.topicId, entry.partition), entry);
     const isWanted = (entry: AssignedPartition): boolean =>
@@ -258,6 +261,12 @@ export class AssignmentManager {
       for (const { topicId, partition } of wanted)
         this.#opening.delete(partitionKey(topicId, partition));
       if (!error.retriable && !transientCodes.has(error.code)) return this.#fail(error);
+      if (wanted.length > 0 && context.runtime.clock.now() - startedMs >= stallMs)
+        context.log.warnPeriodically(
+          'HIGHWATER_GROUP_STALLED',
+          `Group "${settings.group}" is still looking up where to start reading: ${describeCause(error)}`,
+          { group: settings.group, err: error },
+        );
       await sleep(this.#options.context.runtime.clock, retryMs, this.#options.signal).catch(
         () => undefined,
       );

@@ -13,6 +13,7 @@ import { resolveStart } from '../reader/offset-resolver.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import { Session } from '../session.ts';
 import { AssignmentManager } from './assignment-manager.ts';
+import { ConsumerMonitor } from './consumer-monitor.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
 import { CoordinatorClient } from './coordinator-client.ts';
 import { GroupMembership } from './group-membership.ts';
@@ -30,6 +31,7 @@ export class ConsumerPipeline {
   readonly assignments: AssignmentManager;
   readonly source: RecordSource;
   readonly #context: ClientContext;
+  readonly #monitor: ConsumerMonitor;
   readonly #uncommitted = new UncommittedWork();
   readonly #stop = new AbortController();
   /** Set during `run`. */
@@ -45,6 +47,7 @@ export class ConsumerPipeline {
     this.#committedMs = context.runtime.clock.now();
     this.coordinator = new CoordinatorClient(context, settings.group, this.#stop.signal);
     this.membership = this.#createMembership();
+    this.#monitor = new ConsumerMonitor(context, settings, this.membership);
     this.committer = new OffsetCommitter(this.coordinator, () => ({
       group: settings.group,
       member: this.membership.member,
@@ -113,8 +116,8 @@ export class ConsumerPipeline {
   ): Promise<void> {
     await Promise.all(
       Array.from(partitions, async (owned) => {
-        const { handled } = owned.tracker;
-        if (handled !== undefined) await this.committer.commit(owned, handled);
+        const position = owned.tracker.commitPosition;
+        if (position !== undefined) await this.committer.commit(owned, position);
       }),
     );
   }
@@ -158,6 +161,7 @@ export class ConsumerPipeline {
    * An error from the user's listener is thrown from their loop, and does not disturb this class.
    */
   async #emit({ onEvent }: ConsumerSettings, event: ConsumerEvent): Promise<void> {
+    this.#monitor.onEvent(event);
     try {
       await onEvent(event);
     } catch (error) {
@@ -284,6 +288,7 @@ export class ConsumerPipeline {
     const { settings } = this;
     // There are no heartbeats to check the session during coordinator lookup, but a run continues.
     this.membership.checkSession(nowMs);
+    if (!this.source.isFinished) this.#monitor.check(nowMs);
     for (const owned of this.assignments.owned()) {
       // Records that a run holds back for a paused partition have no handler yet.
       if (owned.isPaused && this.#lanes !== undefined) continue;

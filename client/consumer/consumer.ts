@@ -5,6 +5,7 @@ import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import type { ConsumerStats } from '../stats.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
 import { abortError, sleep } from '../waiting.ts';
 import { ConsumerIterators } from './consumer-iterators.ts';
@@ -65,6 +66,22 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     return this.#pipeline.fetcher.buffer.bytes;
   }
 
+  /** Returns the consumer's lag and state, without contacting a broker. */
+  stats(): ConsumerStats {
+    const { settings, membership, assignments, signal } = this.#pipeline;
+    return {
+      group: settings.group,
+      isJoined: membership.isJoined && !signal.aborted,
+      bufferedBytes: this.bufferedBytes,
+      partitions: Array.from(assignments.owned(), ({ topicPartition, lag, tracker, isPaused }) => ({
+        ...topicPartition,
+        lag,
+        inFlight: tracker.inFlight,
+        isPaused,
+      })),
+    };
+  }
+
   /**
    * Iterates the records. Requesting the next record marks the previous one as handled. Leaving the
    * loop does not, so the next loop receives that record again. Only one loop or run can be active.
@@ -103,7 +120,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * Committed records are not redelivered, even if the loop exits while on them.
    *
    * In a concurrent `run`, or from a handler that started before a seek, earlier records may be
-   * unfinished. The call then commits only the handled prefix of the partition.
+   * unfinished. The call then commits only the partition's handled records.
    *
    * @throws `STALE_GENERATION` if the partition now belongs to another member, which will receive
    * the record again, or if a loop received the record before a seek.

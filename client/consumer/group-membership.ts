@@ -88,6 +88,7 @@ export class GroupMembership {
   /** The last disconnection reported to the listener, until the member rejoins. */
   #disconnected: { readonly error: HighwaterError | undefined } | undefined;
   #isLeaving = false;
+  #lastError: HighwaterError | undefined;
 
   constructor(
     context: ClientContext,
@@ -113,6 +114,16 @@ export class GroupMembership {
     return this.#generation;
   }
 
+  /** False before the first assignment, and while looking for the coordinator. */
+  get isJoined(): boolean {
+    return this.#hasSession && this.#disconnected === undefined;
+  }
+
+  /** Why the last lookup or stream failed. */
+  get lastError(): HighwaterError | undefined {
+    return this.#lastError;
+  }
+
   /** Joins the group, and rejoins whenever the stream ends, until `leave` or a fatal error. */
   async run(): Promise<void> {
     const { clock, random } = this.#context.runtime;
@@ -125,6 +136,7 @@ export class GroupMembership {
         isJoined = await this.#runStream(channel);
       } catch (caught) {
         const error = HighwaterError.from(caught);
+        this.#lastError = error;
         if (this.#isEnding) return;
         if (!error.retriable && error.code !== 'CLOSED' && error.code !== 'OUTCOME_UNKNOWN') {
           this.#failPermanently(error);
@@ -311,9 +323,10 @@ export class GroupMembership {
       return;
     }
     this.#coordinator.invalidate(channel, error);
-    if (!this.#hasSession) return;
     // A channel that this client dropped reports CLOSED, which would mislead the user.
     const reason = error && this.#context.channels.toCallerError(channel.address, error);
+    this.#lastError = reason;
+    if (!this.#hasSession) return;
     // Every failed rejoin ends here, so report only changes.
     if (this.#disconnected !== undefined && this.#disconnected.error?.code === reason?.code) return;
     this.#disconnected = { error: reason };

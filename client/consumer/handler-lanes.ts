@@ -10,6 +10,7 @@ import { copyTogether, RetentionMonitor } from '../../proto/model/buffer-retenti
 import { Queue } from '../../proto/model/queue.ts';
 import type { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
+import { maxLookAhead } from './core/finished-records.ts';
 import type { Delivery } from './record-source.ts';
 
 type RecordDelivery = Delivery<ReadRecord>;
@@ -29,8 +30,6 @@ export interface HandlerLanesOptions {
 
 /** A lane's normal queue length: enough to keep it busy while more records are read. */
 const targetQueueLength = 16;
-/** Limits how many records a partition's offset tracker remembers behind a stuck handler. */
-const maxTrackedRecords = 100_000;
 
 interface Lane {
   readonly queue: Queue<RecordDelivery>;
@@ -128,7 +127,7 @@ export class HandlerLanes {
   /** A record that will be dropped or parked needs no capacity. */
   #hasCapacity(lane: Lane, delivery: RecordDelivery): boolean {
     if (this.#isCancelled(delivery) || delivery.owned.isPaused) return true;
-    if (delivery.tracker.trackedCount > maxTrackedRecords) return false;
+    if (delivery.tracker.distanceAhead(delivery.offset) >= maxLookAhead) return false;
     if (!lane.isRunning) return true;
     if (this.#queuedBytes >= this.#options.maxQueuedBytes) return false;
     return lane.queue.length < targetQueueLength || this.#emptyLanes > 0;

@@ -6,8 +6,11 @@
 import { inspect } from 'node:util';
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { ClientContext } from '../client-context.ts';
+import { stallMs } from '../client-log.ts';
 import { isRetriable } from '../errors.ts';
+import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { Producer } from '../producer/producer.ts';
 import type { ProducerRecord } from '../producer/producer-record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
@@ -34,15 +37,43 @@ export type RecordHandler = (record: ReadRecord, signal: AbortSignal) => Promise
 export interface RunOptions {
   /**
    * `byKey` is the number of handlers that may run at once, capped at 10,000. Records with the same
-   * key are still handled in order.
+   * key are still handled in order. Handlers run at most 20,000 offsets ahead of a partition's
+   * oldest unfinished record.
    * @defaultValue one record at a time
    */
   readonly concurrency?: { readonly byKey: number };
   /**
-   * Retries failed records, then sends them to a dead-letter topic and continues.
-   * @defaultValue the first handler error ends the run
+   * Retries a failed handler, unless its error has `retriable: false`, like {@link NonRetriableError}.
+   * @defaultValue no retries
+   */
+  readonly retry?: RetryOptions;
+  /**
+   * Sends a record that has failed its last attempt to a dead-letter topic, and continues.
+   * @defaultValue the record's error ends the run
    */
   readonly deadLetter?: DeadLetterOptions;
+}
+
+/**
+ * How {@link Consumer.run} retries a failed handler. The delay doubles with each retry, and jitter
+ * shortens it by up to half.
+ */
+export interface RetryOptions {
+  /**
+   * How many times to retry after the first attempt. May be `Infinity`.
+   * @defaultValue 5
+   */
+  readonly retries?: number;
+  /**
+   * The delay before the first retry, in milliseconds.
+   * @defaultValue 100
+   */
+  readonly initialDelayMs?: number;
+  /**
+   * The longest delay, in milliseconds.
+   * @defaultValue 30000, or `initialDelayMs` if that is longer
+   */
+  readonly maxDelayMs?: number;
 }
 
 export interface Run {
@@ -57,7 +88,6 @@ export interface Run {
 }
 
 const maxLanes = 10_000;
-const defaultRetryPauseMs = 100;
 
 /** Starts delivering records to the handler. */
 export function runHandlers(
@@ -72,10 +102,10 @@ export function runHandlers(
     );
   validateRunOptions(options);
   const concurrency = validateCount(options.concurrency?.byKey ?? 1, 1, 'concurrency.byKey');
-  const retrying = new RetryingHandler(context, pipeline, handler, options.deadLetter);
+  const retrying = new RetryingHandler(context, pipeline, handler, options);
   const { clock } = context.runtime;
   const { releaseTimeoutMs } = pipeline.settings;
-  const hasDeadLetters = options.deadLetter !== undefined;
+  const handlesFailures = options.deadLetter !== undefined || options.retry !== undefined;
   let failed: { readonly error: unknown } | undefined;
   const lanes = new HandlerLanes({
     lanes: Math.min(maxLanes, concurrency),
@@ -85,10 +115,10 @@ export function runHandlers(
     onRequeued: () => retrying.endPauses(),
     onFailure: (error, delivery) => {
       // Interrupting after this run has already failed could stop the next run instead.
-      if (failed !== undefined || (hasDeadLetters && isSuperseded(delivery))) return;
+      if (failed !== undefined || (handlesFailures && isSuperseded(delivery))) return;
       // A handler aborted by `close` does not fail the run. Its record stays uncommitted.
       const isShuttingDown =
-        pipeline.signal.aborted || (hasDeadLetters && pipeline.source.isFinished);
+        pipeline.signal.aborted || (handlesFailures && pipeline.source.isFinished);
       if (!isShuttingDown) failed = { error };
       pipeline.source.interrupt();
       void lanes.stop();
@@ -97,6 +127,7 @@ export function runHandlers(
   const run = async (): Promise<void> => {
     pipeline.setLanes(lanes);
     try {
+      if (options.deadLetter !== undefined) await retrying.checkTopic(options.deadLetter);
       for (;;) {
         const delivery = await pipeline.source.nextRecord();
         if (delivery === undefined) break;
@@ -132,7 +163,7 @@ export function runHandlers(
 function validateRunOptions(options: RunOptions): void {
   rejectUnknownOptions(
     validateOptions(options, 'run'),
-    { concurrency: true, deadLetter: true },
+    { concurrency: true, retry: true, deadLetter: true },
     'run',
   );
   const { concurrency, deadLetter } = options;
@@ -143,16 +174,29 @@ function validateRunOptions(options: RunOptions): void {
       'concurrency',
     );
   if (deadLetter === undefined) return;
-  const { topic, retries = 0, retryPauseMs = 0 } = validateOptions(deadLetter, 'deadLetter');
-  rejectUnknownOptions(
-    deadLetter,
-    { topic: true, retries: true, retryPauseMs: true },
-    'deadLetter',
-  );
+  const { topic } = validateOptions(deadLetter, 'deadLetter');
+  rejectUnknownOptions(deadLetter, { topic: true }, 'deadLetter');
   if (typeof topic !== 'string' || !isTopicName(topic))
     throw invalidRequest(`deadLetter.topic ${formatValue(topic)}: expected ${topicNameExpected}`);
-  validateCount(retries, 0, 'deadLetter.retries');
-  validateCount(retryPauseMs, 0, 'deadLetter.retryPauseMs');
+}
+
+/** Validates the options and applies the defaults. */
+function retrySettings(options: RetryOptions = { retries: 0 }): Required<RetryOptions> {
+  const {
+    retries = 5,
+    initialDelayMs = 100,
+    maxDelayMs = Math.max(30_000, initialDelayMs),
+  } = validateOptions(options, 'retry');
+  const settings = { retries, initialDelayMs, maxDelayMs };
+  rejectUnknownOptions(options, settings, 'retry');
+  if (retries !== Number.POSITIVE_INFINITY) validateCount(retries, 0, 'retry.retries');
+  validateCount(initialDelayMs, 1, 'retry.initialDelayMs');
+  validateCount(maxDelayMs, 1, 'retry.maxDelayMs');
+  if (options.initialDelayMs !== undefined && maxDelayMs < initialDelayMs)
+    throw invalidRequest(
+      `retry.maxDelayMs ${maxDelayMs}: expected at least initialDelayMs (${initialDelayMs})`,
+    );
+  return settings;
 }
 
 /** True if the record's partition was revoked or moved after the delivery. */
@@ -165,6 +209,7 @@ class RetryingHandler {
   readonly #context: ClientContext;
   readonly #pipeline: ConsumerPipeline;
   readonly #handler: RecordHandler;
+  readonly #retry: Required<RetryOptions>;
   readonly #deadLetter: DeadLetterOptions | undefined;
   /** Retry delays in progress: each one's cancellation check, and the function that ends it. */
   readonly #pauses = new Map<() => boolean, () => void>();
@@ -174,32 +219,72 @@ class RetryingHandler {
     context: ClientContext,
     pipeline: ConsumerPipeline,
     handler: RecordHandler,
-    deadLetter: DeadLetterOptions | undefined,
+    { retry, deadLetter }: RunOptions,
   ) {
     this.#context = context;
     this.#pipeline = pipeline;
     this.#handler = handler;
+    this.#retry = retrySettings(retry);
     this.#deadLetter = deadLetter;
+  }
+
+  /** Fails if the dead-letter topic is missing, which would otherwise show only at the first failure. */
+  async checkTopic({ topic }: DeadLetterOptions): Promise<void> {
+    try {
+      await awaitTopic(this.#context, topic, { signal: this.#pipeline.signal });
+    } catch (caught) {
+      if (this.#pipeline.source.isFinished) return;
+      const { code, message } = HighwaterError.from(caught);
+      const problem =
+        code === 'UNKNOWN_TOPIC'
+          ? 'does not exist; create it before calling run'
+          : `could not be checked: ${message}`;
+      throw new HighwaterError(code, `deadLetter.topic "${topic}" ${problem}`, {
+        cause: caught,
+        facts: { topic },
+      });
+    }
   }
 
   async handle({ item }: Delivery<ReadRecord>, isCancelled: () => boolean): Promise<void> {
     const { signal, source } = this.#pipeline;
-    const { retries = 0, retryPauseMs = defaultRetryPauseMs } = this.#deadLetter ?? {};
+    const { counters, runtime } = this.#context;
+    const { retries, initialDelayMs: minMs, maxDelayMs: maxMs } = this.#retry;
     // A failure during shutdown may only mean that the handler's dependencies are closing, and a
     // revoked record may already be handled elsewhere. Leave both to the next owner.
     const shouldStop = (): boolean => source.isFinished || isCancelled();
-    for (let attempt = 0; ; attempt++) {
+    let firstFailureMs: number | undefined;
+    for (let attempt = 1; ; attempt++) {
       try {
         await this.#handler(item, signal);
+        counters.recordsHandled++;
         return;
       } catch (error) {
-        if (this.#deadLetter === undefined || shouldStop()) throw error;
-        if (attempt >= retries || !isRetriable(error))
-          return this.#sendToDeadLetter(item, error, this.#deadLetter);
-        await this.#pause(retryPauseMs, shouldStop);
         if (shouldStop()) throw error;
+        if (attempt > retries || !isRetriable(error)) return this.#giveUp(item, error);
+        firstFailureMs ??= runtime.clock.now();
+        const delayMs = backoffDelayMs(runtime.random, attempt, { minMs, maxMs, jitter: 'equal' });
+        this.#logRetry(item, error, attempt, runtime.clock.now() + delayMs - firstFailureMs);
+        await this.#pause(delayMs, shouldStop);
+        if (shouldStop()) throw error;
+        counters.handlerRetries++;
       }
     }
+  }
+
+  /** `waitMs` is the time from the record's first failure to its next attempt. */
+  #logRetry(
+    { topic, partition, offset }: ReadRecord,
+    err: unknown,
+    attempt: number,
+    waitMs: number,
+  ): void {
+    const { log } = this.#context;
+    const { group } = this.#pipeline.settings;
+    const fields = { group, topic, partition, offset: Number(offset), attempt, err };
+    const message = `Retrying offset ${offset} of ${topic}/${partition} in group "${group}": attempt ${attempt} failed with ${describeError(err)}`;
+    log.debug(message, fields);
+    if (waitMs >= stallMs) log.warnPeriodically('HIGHWATER_HANDLER_FAILING', message, fields);
   }
 
   /** Ends the delays of cancelled retries, so that they do not hold up a close or rebalance. */
@@ -222,14 +307,13 @@ class RetryingHandler {
   }
 
   /**
-   * The record counts as handled only after its copy is acknowledged with acks=all. A record from
-   * the dead-letter topic itself is not copied, which would loop forever.
+   * Sends the record to the dead-letter topic, or rethrows if there is none. The record counts as
+   * handled only after its copy is acknowledged with acks=all. A record from the dead-letter topic
+   * itself is not copied, which would loop forever.
    */
-  async #sendToDeadLetter(
-    record: ReadRecord,
-    error: unknown,
-    { topic }: DeadLetterOptions,
-  ): Promise<void> {
+  async #giveUp(record: ReadRecord, error: unknown): Promise<void> {
+    if (this.#deadLetter === undefined) throw error;
+    const { topic } = this.#deadLetter;
     const { settings } = this.#pipeline;
     if (record.topic !== topic) await this.#copy(record, error, topic);
     const { topic: from, partition, offset } = record;
@@ -244,6 +328,7 @@ class RetryingHandler {
         this.#producer,
         buildDeadLetters(record, error, { topic, group: settings.group }),
       );
+      this.#context.counters.deadLetters++;
     } catch (caught) {
       throw new HighwaterError(
         HighwaterError.from(caught).code,
@@ -271,23 +356,13 @@ async function sendFirstThatFits(
   }
 }
 
-/** How {@link Consumer.run} retries failed records, and where it sends those that keep failing. */
+/** Where {@link Consumer.run} sends records that have failed their last attempt. */
 export interface DeadLetterOptions {
   /**
    * An existing topic that receives a copy of each failed record. Headers prefixed
    * `highwater.dead-letter.` describe its origin and the error.
    */
   readonly topic: string;
-  /**
-   * How many times to retry the handler first.
-   * @defaultValue 0
-   */
-  readonly retries?: number;
-  /**
-   * The delay between attempts, in milliseconds.
-   * @defaultValue 100
-   */
-  readonly retryPauseMs?: number;
 }
 
 const headerPrefix = 'highwater.dead-letter.';

@@ -23,6 +23,8 @@ interface PendingCommit {
   readonly seekId: symbol;
   readonly epochs: ReadEpochs;
   upTo: HandledUpTo;
+  /** The records handled beyond `upTo`, encoded. */
+  finished: string;
   readonly waiters: { resolve(): void; reject(error: HighwaterError): void }[];
 }
 
@@ -60,11 +62,13 @@ export class OffsetCommitter {
   commit(owned: OwnedPartition, upTo: HandledUpTo): Promise<void> {
     const { seekId, epochs } = owned;
     const known = this.#pending.get(seekId);
-    if (known === undefined && isCommitted({ owned, seekId, upTo })) return Promise.resolve();
+    const finished = owned.finishedFrom(upTo.offset);
+    if (known === undefined && owned.hasCommitted(upTo.offset, finished)) return Promise.resolve();
     if (known === undefined) this.#count(owned, 1);
     return new Promise((resolve, reject) => {
-      const pending = known ?? { owned, seekId, epochs, upTo, waiters: [] };
+      const pending = known ?? { owned, seekId, epochs, upTo, finished, waiters: [] };
       if (upTo.offset > pending.upTo.offset) pending.upTo = upTo;
+      if (upTo.offset === pending.upTo.offset) pending.finished = finished;
       pending.waiters.push({ resolve, reject });
       this.#pending.set(seekId, pending);
       if (!this.#isRunning) void this.#run();
@@ -132,12 +136,12 @@ export class OffsetCommitter {
         batch = await this.#rejectStale(batch, identity);
       if (batch.length === 0) return;
       const offsets = batch.map(
-        ({ owned, epochs, upTo }): OffsetCommit => ({
+        ({ owned, epochs, upTo, finished }): OffsetCommit => ({
           topicId: owned.topic.topicId,
           topic: '',
           partition: partitionNumber(owned.partition),
           position: upTo,
-          note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset)),
+          note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset), finished),
         }),
       );
       const request = { ...identity, offsets, sequence: ++this.#sequence };
@@ -189,12 +193,12 @@ function continuesGroupOffset({ owned, upTo }: PendingCommit, found: Offset | un
   return found >= committed && found <= upTo.offset;
 }
 
-function isCommitted({ owned, seekId, upTo }: Omit<PendingCommit, 'epochs' | 'waiters'>): boolean {
-  return owned.seekId === seekId && owned.committed !== undefined && upTo.offset <= owned.committed;
+function isCommitted({ owned, seekId, upTo, finished }: PendingCommit): boolean {
+  return owned.seekId === seekId && owned.hasCommitted(upTo.offset, finished);
 }
 
-function resolveCommit({ owned, seekId, upTo, waiters }: PendingCommit): void {
-  owned.recordCommit(seekId, upTo.offset);
+function resolveCommit({ owned, seekId, upTo, finished, waiters }: PendingCommit): void {
+  owned.recordCommit(seekId, upTo.offset, finished);
   for (const waiter of waiters) waiter.resolve();
 }
 
@@ -212,7 +216,8 @@ function rejectCommit({ owned, waiters }: PendingCommit, error: HighwaterError):
   for (const waiter of waiters) waiter.reject(wrapped);
 }
 
-const notePattern = /^began with (\d+) partitions(?:; read epoch (\d{1,15}) from (\d{1,15}))?$/;
+const notePattern =
+  /^began with (\d+) partitions(?:; read epoch (\d{1,15}) from (\d{1,15}))?(?:; finished (.+))?$/;
 
 /**
  * Formats the note stored with each commit. It is plain text because operators see it.
@@ -221,12 +226,23 @@ const notePattern = /^began with (\d+) partitions(?:; read epoch (\d{1,15}) from
  *   uncommitted partition. One that was added later is read from its beginning; one whose owner
  *   died before committing starts at `from`. This count never grows, whichever member commits.
  * - The start of the last epoch read is where the next owner resumes if that epoch is lost.
+ * - The finished records are those handled beyond the offset, which the next owner skips.
  */
-export function formatCommitNote(initialPartitionCount: number, epochStart?: EpochStart): string {
-  const began = `began with ${initialPartitionCount} partitions`;
-  return epochStart === undefined
-    ? began
-    : `${began}; read epoch ${epochStart.epoch} from ${epochStart.from}`;
+export function formatCommitNote(
+  initialPartitionCount: number,
+  epochStart?: EpochStart,
+  finished = '',
+): string {
+  const parts = [`began with ${initialPartitionCount} partitions`];
+  if (epochStart !== undefined)
+    parts.push(`read epoch ${epochStart.epoch} from ${epochStart.from}`);
+  if (finished !== '') parts.push(`finished ${finished}`);
+  return parts.join('; ');
+}
+
+/** The note's finished records, still encoded. */
+export function parseFinished(note: string): string {
+  return notePattern.exec(note)?.[4] ?? '';
 }
 
 /** Undefined if nothing was read before the commit, or if another client wrote the note. */

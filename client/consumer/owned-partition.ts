@@ -9,6 +9,7 @@ import { partitionKey, type TopicView } from '../metadata/cluster-view.ts';
 import { type EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
 import { PartitionCursor, type ReadPosition } from '../reader/partition-cursor.ts';
 import type { TopicPartition } from './consumer-options.ts';
+import { decodeFinished, encodeFinished } from './core/finished-records.ts';
 import { type HandledUpTo, OffsetTracker } from './core/offset-tracker.ts';
 
 /** What the group's earlier commits say about a partition. */
@@ -16,6 +17,8 @@ interface CommitHistory {
   readonly initialPartitionCount: number;
   readonly committed: Offset | undefined;
   readonly epochStart: EpochStart | undefined;
+  /** The records handled beyond `committed`, encoded. */
+  readonly finished: string;
 }
 
 export class OwnedPartition {
@@ -38,6 +41,11 @@ export class OwnedPartition {
   /** A rewind never goes below this, because those records were deleted or skipped. */
   #skippedTo: Offset;
   #committed: Offset | undefined;
+  /** The finished records that were committed with `#committed`, encoded. */
+  #committedFinished: string;
+  /** Records to skip, because an earlier owner or run handled them. A seek clears them. */
+  readonly #finishedEarlier: Map<number, number>;
+  #lastHighWatermark: Offset | undefined;
   #seekId = Symbol('seek');
   #hasMoved = false;
   #isPaused = false;
@@ -61,6 +69,8 @@ export class OwnedPartition {
     this.generation = generation;
     this.initialPartitionCount = history?.initialPartitionCount ?? topic.partitions.length;
     this.#committed = history?.committed;
+    this.#committedFinished = history?.finished ?? '';
+    this.#finishedEarlier = new Map(decodeFinished(this.#committedFinished));
     this.#epochs = new ReadEpochs(history?.epochStart);
     this.#next = start;
     this.#from = start.offset;
@@ -121,6 +131,13 @@ export class OwnedPartition {
     return this.#isReassigned;
   }
 
+  /** Offsets from the oldest unhandled record to the high watermark of the last fetch. */
+  get lag(): number | undefined {
+    const end = this.#cursor?.highWatermark ?? this.#lastHighWatermark;
+    if (end === undefined) return undefined;
+    return Math.max(0, end - Math.max(this.#tracker.handled?.offset ?? 0, this.#skippedTo));
+  }
+
   pause(): void {
     this.#isPaused = true;
   }
@@ -144,10 +161,30 @@ export class OwnedPartition {
     this.#tracker.begin(lastOffset, epoch, nowMs);
   }
 
+  /** True if an earlier owner or run has handled this record. */
+  wasFinished(offset: Offset, epoch: LeaderEpoch): boolean {
+    return this.#finishedEarlier.size > 0 && this.#finishedEarlier.get(offset) === epoch;
+  }
+
+  /** Encodes the handled records that a commit of `offset` does not cover. */
+  finishedFrom(offset: Offset): string {
+    const finished = [...this.#finishedEarlier, ...this.#tracker.finishedAhead()];
+    return encodeFinished(new Map(finished.filter(([at]) => at >= offset)));
+  }
+
+  /** True if the commit would add nothing to the last acknowledged one. */
+  hasCommitted(offset: Offset, finished: string): boolean {
+    if (offset === this.#committed) return finished === this.#committedFinished;
+    return this.#committed !== undefined && offset < this.#committed;
+  }
+
   /** Records an acknowledged commit, unless there was a seek after it was requested. */
-  recordCommit(seekId: symbol, offset: Offset): void {
-    const isFurther = this.#committed === undefined || offset > this.#committed;
-    if (seekId === this.#seekId && isFurther) this.#committed = offset;
+  recordCommit(seekId: symbol, offset: Offset, finished: string): void {
+    if (seekId !== this.#seekId || this.hasCommitted(offset, finished)) return;
+    this.#committed = offset;
+    this.#committedFinished = finished;
+    for (const at of this.#finishedEarlier.keys())
+      if (at < offset) this.#finishedEarlier.delete(at);
   }
 
   /**
@@ -188,6 +225,7 @@ export class OwnedPartition {
   /** Detaches and returns the current cursor. */
   closeCursor(): PartitionCursor | undefined {
     const { cursor } = this;
+    this.#lastHighWatermark = cursor?.highWatermark ?? this.#lastHighWatermark;
     this.#cursor = undefined;
     return cursor;
   }
@@ -207,6 +245,7 @@ export class OwnedPartition {
   /** Restarts at another position, forgetting in-flight records and commit progress. */
   moveTo(start: ReadPosition): void {
     this.#committed = undefined;
+    this.#finishedEarlier.clear();
     this.#epochs = new ReadEpochs();
     this.#seekId = Symbol('seek');
     this.#hasMoved = true;
@@ -227,6 +266,7 @@ export class OwnedPartition {
    * committed part of a batch.
    */
   rewindTo(start: ReadPosition): void {
+    for (const [at, epoch] of this.#tracker.finishedAhead()) this.#finishedEarlier.set(at, epoch);
     if (this.#next.offset > this.#maxDelivered) this.#maxDelivered = this.#next.offset;
     const { committed = start.offset } = this;
     const floor = committed > this.#skippedTo ? committed : this.#skippedTo;

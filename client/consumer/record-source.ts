@@ -161,7 +161,12 @@ export class RecordSource {
       return undefined;
     }
     const { batch, cursor, epoch } = current;
-    const item = nextRecord(batch.place, cursor);
+    let item = nextRecord(batch.place, cursor);
+    while (item !== undefined && owned.wasFinished(cursor.offset, epoch)) {
+      owned.deliver(cursor.offset, epoch, nowMs);
+      owned.finish(owned.tracker, cursor.offset);
+      item = nextRecord(batch.place, cursor);
+    }
     if (item === undefined) {
       this.#batch = undefined;
       if (this.#chunk !== undefined) this.#chunk.batchIndex++;

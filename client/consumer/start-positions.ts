@@ -19,6 +19,7 @@ import { type CoordinatorClient, fetchCommittedOffsets } from './coordinator-cli
 import {
   type OffsetCommitter,
   parseEpochStart,
+  parseFinished,
   parseInitialPartitionCounts,
 } from './offset-committer.ts';
 import { OwnedPartition } from './owned-partition.ts';
@@ -45,6 +46,7 @@ export interface OpenOptions {
 interface CommittedPosition {
   readonly start: ReadPosition;
   readonly epochStart: EpochStart | undefined;
+  readonly finished: string;
 }
 
 /** The partitions that were opened, and the error that prevented opening the rest. */
@@ -134,6 +136,7 @@ async function openPartition(
     initialPartitionCount: initialCount,
     committed: commit?.start.offset,
     epochStart: commit?.epochStart,
+    finished: commit?.finished ?? '',
   });
 }
 
@@ -170,6 +173,7 @@ function indexCommits(commits: readonly OffsetCommit[]): ReadonlyMap<string, Com
     found.set(partitionKey(topicId, partition), {
       start: toReadPosition(position),
       epochStart: parseEpochStart(note),
+      finished: parseFinished(note),
     });
   }
   return found;

@@ -16,6 +16,7 @@ import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session.ts';
+import type { ClientCounters } from '../stats.ts';
 import type { BatchWaiters, GroupWaiter, RecordWaiter } from './batch-waiters.ts';
 import { type BatchFailure, PartitionQueue } from './core/partition-queue.ts';
 import type { ProducerBatch } from './core/producer-batch.ts';
@@ -27,6 +28,7 @@ export interface PartitionHost {
   readonly clock: Clock;
   readonly random: Random;
   readonly session: Session;
+  readonly counters: ClientCounters;
   readonly isIdempotent: boolean;
   /** Extra time beyond its deadline that a batch waits for the response to a retry. */
   readonly graceMs: number;
@@ -192,6 +194,7 @@ export class PartitionProducer {
 
   /** Completes an acks=none batch as soon as it is sent. */
   onSentWithoutAck(batch: PendingBatch): void {
+    this.#host.counters.recordsSent += batch.recordCount;
     this.#releaseBytes(batch);
     batch.plan.waiters.complete(this.#receipt(batch, undefined));
     this.#host.onBatchComplete(batch);
@@ -210,6 +213,7 @@ export class PartitionProducer {
       this.#recordWrittenEnd(position);
     }
     if (!batch.isReported) {
+      this.#host.counters.recordsSent += batch.recordCount;
       batch.plan.waiters.complete(receipt);
       this.#host.onBatchComplete(batch);
     }
@@ -222,7 +226,10 @@ export class PartitionProducer {
     const { clock, random } = this.#host;
     const backoffMs = backoffDelayMs(random, this.queue.failures + 1, backoff);
     this.#reportFailures(this.queue.reject(batch, error, clock.now(), backoffMs));
-    if (this.queue.batches().includes(batch)) this.#host.onRetry(this, error);
+    if (this.queue.batches().includes(batch)) {
+      this.#host.counters.sendRetries++;
+      this.#host.onRetry(this, error);
+    }
     if (this.queue.isEmpty) return;
     this.#retryTimer?.cancel();
     const leftMs = Math.max(0, this.queue.notBeforeMs - clock.now());
@@ -258,6 +265,7 @@ export class PartitionProducer {
     // Clear first: completing a batch frees memory, which appends backlogged records synchronously.
     if (failed.length > 0) this.#clearClosedBatch();
     for (const { batch, error } of failed) {
+      this.#host.counters.recordsFailed += batch.recordCount;
       this.#releaseBytes(batch);
       batch.plan.waiters.fail(error, batch.recordCount);
       this.#host.onBatchComplete(batch);

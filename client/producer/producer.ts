@@ -5,7 +5,6 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
-import type { ClientRuntime } from '../connection/connection-pool.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
 import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
 import {
@@ -294,11 +293,12 @@ export class Producer implements AsyncDisposable {
     options: ProducerOptions,
     onBatchSent: (partition: PartitionProducer) => void,
   ): PartitionHost {
-    const { runtime, session } = this.#context;
-    const notifyRetry = createRetryNotifier(runtime, options);
+    const { runtime, session, counters, log } = this.#context;
+    const notifyRetry = createRetryNotifier(this.#context, options);
     return {
       clock: runtime.clock,
       random: runtime.random,
+      counters,
       session: options.session ?? session,
       isIdempotent: this.#settings.idempotent,
       graceMs: sweepIntervalMs(this.#settings),
@@ -311,6 +311,7 @@ export class Producer implements AsyncDisposable {
       onBatchComplete: (batch) => this.#accumulator.onBatchComplete(batch),
       onRetry: ({ topic, partition }, error) => {
         this.#sender.connectToSuccessor(error);
+        log.debug('Retrying a send', { topic: topic.name, partition, err: error });
         notifyRetry?.({ topic: topic.name, partition, error });
       },
       requestProducerId: (partition) => this.#producerIds.provide(partition),
@@ -325,7 +326,7 @@ export class Producer implements AsyncDisposable {
  * failover. Warns only once, because it is called for every partition.
  */
 function createRetryNotifier(
-  { clock, warn }: ClientRuntime,
+  { runtime: { clock }, log }: ClientContext,
   { onRetry }: ProducerOptions,
 ): ((retry: ProducerRetry) => void) | undefined {
   if (onRetry === undefined) return undefined;
@@ -338,7 +339,7 @@ function createRetryNotifier(
       hasWarned = true;
       const detail = caught instanceof Error ? (caught.stack ?? '') : '';
       const code = 'HIGHWATER_ON_RETRY_FAILED';
-      warn?.(`The producer's onRetry callback failed: ${String(caught)}`, { code, detail });
+      log.warn(code, `The producer's onRetry callback failed: ${String(caught)}`, { detail });
     }
   };
   // Deferred, because the callback may call back into the producer.

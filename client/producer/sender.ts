@@ -10,12 +10,14 @@ import { findCodec, loadCompression } from '../../proto/records/compression/code
 import { compressionId } from '../../proto/records/compression-id.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { ClientContext } from '../client-context.ts';
+import { describeCause, stallMs } from '../client-log.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { BrokerSender } from './broker-sender.ts';
 import {
   BlockedErrors,
   type PartitionLeader,
   type PartitionProducer,
+  type PendingBatch,
 } from './partition-producer.ts';
 import { type ProducerSettings, sweepIntervalMs } from './producer-options.ts';
 
@@ -42,6 +44,8 @@ export class Sender {
   readonly #blockedErrors = new BlockedErrors();
   readonly #timers = new Set<Timer>();
   readonly #warnedDenials = new Set<TopicId | 'stream'>();
+  /** When a sweep first found each batch at the head of its queue. */
+  readonly #headSinceMs = new WeakMap<PendingBatch, number>();
   #isCodecLoaded: boolean;
   #sweepTimer: Timer | undefined;
   /** Cached for the current tick. */
@@ -225,9 +229,23 @@ export class Sender {
   #warnOnce(scope: TopicId | 'stream', reason: string): void {
     if (this.#warnedDenials.has(scope)) return;
     this.#warnedDenials.add(scope);
-    this.#context.runtime.warn?.(`Records sent with acks=none are being discarded: ${reason}`, {
-      code: 'HIGHWATER_WRITE_DENIED',
-    });
+    this.#context.log.warn(
+      'HIGHWATER_WRITE_DENIED',
+      `Records sent with acks=none are being discarded: ${reason}`,
+    );
+  }
+
+  #warnIfStalled({ queue, topic, partition }: PartitionProducer, nowMs: number): void {
+    const [batch] = queue.batches();
+    if (batch === undefined) return;
+    const sinceMs = this.#headSinceMs.get(batch) ?? nowMs;
+    this.#headSinceMs.set(batch, sinceMs);
+    if (nowMs - sinceMs < stallMs) return;
+    this.#context.log.warnPeriodically(
+      'HIGHWATER_SEND_STALLED',
+      `A send to ${topic.name}/${partition} is still waiting, and fails after deliveryTimeoutMs (${this.#settings.deliveryTimeoutMs}): ${describeCause(batch.lastError)}`,
+      { topic: topic.name, partition, err: batch.lastError },
+    );
   }
 
   /** Closes unused senders whose address no longer belongs to a broker. */
@@ -252,6 +270,7 @@ export class Sender {
       }
       isWaiting = true;
       partition.reportIfBlocked(this.#blockedErrors);
+      this.#warnIfStalled(partition, nowMs);
       // With no leader to time out on, nothing else would detect a hung metadata stream.
       if (partition.sender === undefined) this.#context.metadata.requestUpdate();
     }

@@ -16,12 +16,13 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
+import { describeCause, stallMs } from '../client-log.ts';
 import { type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
 import { chooseReplica, type ReadFrom } from './core/replica-choice.ts';
 import { endMarker, FetchBuffer, scanBatches, slicePayload } from './fetch-buffer.ts';
 import { type FetchConnection, FetchConnections } from './fetch-connection.ts';
-import { type PartitionCursor, type ReadPosition } from './partition-cursor.ts';
+import type { PartitionCursor, ReadPosition } from './partition-cursor.ts';
 import {
   findRemovalError,
   isRetriable,
@@ -70,6 +71,10 @@ interface FetchState {
   hasResponse: boolean;
   /** Consecutive failed attempts. */
   failures: number;
+  /** The error of the last attempt, until one succeeds. */
+  lastError?: ReadFailure | undefined;
+  /** When a sweep first found the partition unable to fetch. */
+  stalledSinceMs?: number | undefined;
   /** Start of the current run of unknown-topic or unknown-partition errors. */
   unknownSinceMs?: number | undefined;
   /** The routing fingerprint at the last failure. Set only while backing off. */
@@ -251,6 +256,8 @@ export class Fetcher {
       cursor.advance(fetched, headers);
       state.hasResponse = true;
       state.failures = 0;
+      state.lastError = undefined;
+      this.#options.context.counters.bytesFetched += bytes.length;
       state.unknownSinceMs = undefined;
       this.buffer.push({ cursor, range, bytes, headers, isCaughtUp: fetched.caughtUp });
     } catch (caught) {
@@ -292,6 +299,8 @@ export class Fetcher {
       return;
     }
     state.failures++;
+    state.lastError = error;
+    context.counters.fetchRetries++;
     state.unknownSinceMs = isUnknownTopicOrPartition(error)
       ? (state.unknownSinceMs ?? nowMs)
       : undefined;
@@ -360,6 +369,7 @@ export class Fetcher {
   #sweep(): void {
     const nowMs = this.#options.context.runtime.clock.now();
     this.#connections.checkLiveness(nowMs);
+    for (const state of this.#states.values()) this.#warnIfStalled(state, nowMs);
     if (this.#options.readFrom !== 'nearest') return;
     for (const state of this.#states.values()) {
       const { connection } = state;
@@ -367,6 +377,27 @@ export class Fetcher {
       state.avoided.set(connection.nodeId, nowMs + avoidMs);
       this.#switchReplica(state, connection);
     }
+  }
+
+  #warnIfStalled(state: FetchState, nowMs: number): void {
+    const { cursor, connection, lastError } = state;
+    // Without credit, a healthy broker cannot respond either.
+    const isWaiting =
+      connection === undefined || (lastError !== undefined && connection.credit > 0);
+    state.stalledSinceMs =
+      isWaiting && !cursor.isDone ? (state.stalledSinceMs ?? nowMs) : undefined;
+    if (nowMs - (state.stalledSinceMs ?? nowMs) < stallMs) return;
+    const { log, metadata } = this.#options.context;
+    const { topic, partition } = cursor;
+    const hasLeader = leaderOf(metadata.view, topic.topicId, partition) !== undefined;
+    const cause = hasLeader
+      ? describeCause(lastError ?? metadata.outage)
+      : 'the partition has no leader';
+    log.warnPeriodically(
+      'HIGHWATER_FETCH_STALLED',
+      `A read of ${topic.name}/${partition} is still waiting: ${cause}`,
+      { topic: topic.name, partition },
+    );
   }
 
   #failPartition(cursor: PartitionCursor, error: HighwaterError): void {

@@ -51,6 +51,7 @@ export class PartitionCursor {
   /** The epoch of the token in the last fetch request. */
   #tokenEpoch: LeaderEpoch | undefined;
   #isDone = false;
+  #highWatermark: Offset | undefined;
 
   constructor(
     topic: TopicView,
@@ -71,6 +72,11 @@ export class PartitionCursor {
   get remaining(): PartitionRange {
     const { topic, partition } = this;
     return { topicId: topic.topicId, topic: topic.name, partition, from: this.#next, to: this.#to };
+  }
+
+  /** The high watermark in the last response. */
+  get highWatermark(): Offset | undefined {
+    return this.#highWatermark;
   }
 
   get isAtEnd(): boolean {
@@ -108,6 +114,7 @@ export class PartitionCursor {
   /** Advances past received batches. Throws POSITION_LOST if they do not continue the log. */
   advance(fetched: PartitionBatches, headers: readonly BatchHeader[]): void {
     this.#checkEpochs(headers);
+    this.#highWatermark = fetched.highWatermark;
     if (headers.length > 0) {
       this.#next = fetched.nextOffset;
       this.#epoch = fetched.nextEpoch;

@@ -18,5 +18,6 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
+  'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
   settings: async () => (await import('./targets/settings.ts')).settingsTarget,
 };

@@ -93,7 +93,7 @@ describe('Consumer', () => {
         if (record.text() === 'bad') throw new Error('cannot be done');
         if (record.text() === 'last') setImmediate(() => void consumer.close());
       },
-      { deadLetter: { topic: 'jobs.failed', retries: 2, retryPauseMs: 1 } },
+      { retry: { retries: 2, initialDelayMs: 1 }, deadLetter: { topic: 'jobs.failed' } },
     );
     await running;
     expect(Object.fromEntries(attempts)).toEqual({ good: 1, bad: 3, last: 1 });

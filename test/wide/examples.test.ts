@@ -6,6 +6,7 @@ import { expect, it } from 'vitest';
 const folder = fileURLToPath(new URL('../../docs/examples/', import.meta.url));
 
 it.each([
+  ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
   [
     'quick-start.ts',
     ['written at offset 0, in sync: 3 replicas', 'read customer-7: {"item":"book","count":2}'],

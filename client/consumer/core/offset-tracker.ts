@@ -34,6 +34,8 @@ export class OffsetTracker {
   #last: Offset | typeof none = none;
   #lastEpoch: LeaderEpoch | typeof none = none;
   #inFlight = 0;
+  /** The first key of `#records`, if it has any. */
+  #oldest = 0;
 
   /** The number of delivered records that are neither handled nor abandoned. */
   get inFlight(): number {
@@ -49,6 +51,27 @@ export class OffsetTracker {
   get handled(): HandledUpTo | undefined {
     if (this.#last === none || this.#lastEpoch === none) return undefined;
     return { offset: offsetAfter(this.#last, 1), leaderEpoch: this.#lastEpoch };
+  }
+
+  /**
+   * Like `handled`, but if only later records are handled, the position of the first one delivered.
+   * Those records need an offset to be committed with.
+   */
+  get commitPosition(): HandledUpTo | undefined {
+    if (this.#last !== none || this.finishedAhead().next().done === true) return this.handled;
+    const [first] = this.#records;
+    return first && { offset: first[0], leaderEpoch: first[1].leaderEpoch };
+  }
+
+  /** The handled records that follow an unhandled one. */
+  *finishedAhead(): Generator<[Offset, LeaderEpoch]> {
+    for (const [offset, { isHandled, leaderEpoch }] of this.#records)
+      if (isHandled) yield [offset, leaderEpoch];
+  }
+
+  /** How far a delivered record is ahead of the oldest unhandled one, in offsets. */
+  distanceAhead(offset: Offset): number {
+    return this.#records.size === 0 ? 0 : offset - this.#oldest;
   }
 
   /** When the oldest in-flight record was delivered. */
@@ -91,6 +114,7 @@ export class OffsetTracker {
     record.isHandled = true;
     this.#inFlight--;
     for (const [first, { isHandled, leaderEpoch }] of this.#records) {
+      this.#oldest = first;
       if (!isHandled) return;
       this.#records.delete(first);
       this.#last = first;
@@ -119,6 +143,7 @@ export class OffsetTracker {
   /** Leaves the fast path by moving the sole record into the map. */
   #spillSole(): void {
     if (this.#sole === none || this.#soleEpoch === none) return;
+    this.#oldest = this.#sole;
     this.#records.set(this.#sole, {
       leaderEpoch: this.#soleEpoch,
       beganMs: this.#soleBeganMs,

@@ -12,7 +12,10 @@ beforeEach(async () => {
   topic = cluster.createTopic('orders');
   cluster.elect(topic, 0, 2);
   warned = [];
-  const runtime = { ...cluster.clientRuntime(), warn: (text: string) => void warned.push(text) };
+  const warn = (text: string, { code }: { code: string }): void => {
+    if (code === 'HIGHWATER_BROKER_UNREACHED') warned.push(text);
+  };
+  const runtime = { ...cluster.clientRuntime(), warn };
   hw = await cluster.run(openClient(runtime, { brokers: ['b1:9092'] }));
 });
 

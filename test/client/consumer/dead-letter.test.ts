@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
+import { NonRetriableError } from '../../../client/errors.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
@@ -34,6 +35,18 @@ describe('dead-lettering', () => {
     await cluster.run(consumer.close());
     return copies;
   }
+
+  it('rejects a missing topic before handling any record', async () => {
+    const hw = await setUp();
+    await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
+    const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    const running = consumer.run(() => undefined, { deadLetter: { topic: 'faild' } });
+    expect(await cluster.run(rejection(running))).toMatchObject({
+      code: 'UNKNOWN_TOPIC',
+      message: 'deadLetter.topic "faild" does not exist; create it before calling run',
+    });
+    expect(hw.stats().recordsHandled).toBe(0);
+  });
 
   it('shortens or omits the error headers so that a maximum-size record still fits', async () => {
     const hw = await setUp();
@@ -151,8 +164,7 @@ describe('dead-lettering', () => {
       attempts++;
       return Promise.reject(new Error('not yet'));
     };
-    const deadLetter = { topic: 'failed', retries: 3, retryPauseMs: 10_000 };
-    const running = consumer.run(failing, { deadLetter });
+    const running = consumer.run(failing, { retry: { initialDelayMs: 20_000 } });
     await cluster.time.advance(5_000);
     cluster.assignPartitions(0);
     await cluster.time.advance(60_000);
@@ -178,8 +190,10 @@ describe('dead-lettering', () => {
       attempts++;
       return Promise.reject(new Error('not yet'));
     };
-    const deadLetter = { topic: 'failed', retries: 3, retryPauseMs: 50_000 };
-    const running = consumer.run(failing, { deadLetter });
+    const running = consumer.run(failing, {
+      retry: { initialDelayMs: 50_000 },
+      deadLetter: { topic: 'failed' },
+    });
     await cluster.time.advance(1_000);
     expect(attempts).toBe(1);
     const revokedMs = clock.now();
@@ -205,14 +219,13 @@ describe('dead-lettering', () => {
       attempts++;
       return Promise.reject(new Error('not yet'));
     };
-    const deadLetter = { topic: 'failed', retries: 3, retryPauseMs: 10_000 };
-    const running = consumer.run(failing, { deadLetter });
+    const running = consumer.run(failing, { retry: { initialDelayMs: 20_000 } });
     await cluster.time.advance(1_000);
     consumer.pause();
     consumer.resume();
     await cluster.time.advance(8_000);
     expect(attempts).toBe(1);
-    await cluster.time.advance(2_000);
+    await cluster.time.advance(12_000);
     expect(attempts).toBe(2);
     await cluster.run(Promise.all([consumer.close(), running]));
   });
@@ -333,11 +346,13 @@ describe('dead-letter error details', () => {
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const failing = (): Promise<void> => Promise.reject(new Error('cannot be done'));
-    const running = consumer.run(failing, { deadLetter: { topic: 'misnamed' } });
+    const running = consumer.run(failing, { deadLetter: { topic: 'failed' } });
+    cluster.topics.delete('failed');
+    cluster.createTopic('other');
     const error = await cluster.run(rejection(running));
     expect(error.code).toBe('UNKNOWN_TOPIC');
     expect(error.message).toBe(
-      'could not write to dead-letter topic "misnamed"; the record had failed with Error: cannot be done',
+      'could not write to dead-letter topic "failed"; the record had failed with Error: cannot be done',
     );
   });
 });
@@ -354,10 +369,45 @@ describe('handler retries', () => {
     const failed = cluster.createTopic('failed');
     let attempts = 0;
     const failing = (): Promise<void> => Promise.reject(new Error(`attempt ${++attempts}`));
-    void consumer.run(failing, { deadLetter: { topic: 'failed', retries: 2 } });
+    void consumer.run(failing, { retry: { retries: 2 }, deadLetter: { topic: 'failed' } });
     await cluster.time.advance(2_000);
     expect(attempts).toBe(3);
     expect(failed.partitions[0]?.values()).toEqual(['0']);
     expect(cluster.commits).toEqual([1]);
+    expect(hw.stats()).toMatchObject({ recordsHandled: 0, handlerRetries: 2, deadLetters: 1 });
   });
+
+  it('back off exponentially with jitter, then end a run that has no dead-letter topic', async () => {
+    const { cluster, hw } = await ordersCluster();
+    await writeRecords({ cluster, hw }, 0, 1);
+    const times: number[] = [];
+    const failing = (): Promise<void> =>
+      Promise.reject(new Error(`attempt ${times.push(cluster.clientClock.now())}`));
+    const running = hw
+      .consumer(billing)
+      .run(failing, { retry: { initialDelayMs: 1_000, maxDelayMs: 8_000 } });
+    await expect(cluster.run(running)).rejects.toThrow('attempt 6');
+    const shares = [1_000, 2_000, 4_000, 8_000, 8_000].map(
+      (ceiling, at) => ((times[at + 1] ?? 0) - (times[at] ?? 0)) / ceiling,
+    );
+    expect(shares.filter((share) => share < 0.5 || share > 1)).toEqual([]);
+    expect(new Set(shares).size).toBe(5);
+    expect(cluster.commits).toEqual([]);
+    expect(cluster.warnings).toEqual([
+      expect.stringMatching(/HANDLER_FAILING.*offset 0 of orders\/0.*Error: attempt/),
+    ]);
+  });
+
+  it.each([new NonRetriableError('no'), Object.assign(new TypeError('no'), { retriable: false })])(
+    'are skipped for a non-retriable $name',
+    async (error) => {
+      const { cluster, hw } = await ordersCluster();
+      await writeRecords({ cluster, hw }, 0, 1);
+      const running = hw
+        .consumer(billing)
+        .run(() => Promise.reject(error), { retry: { retries: Number.POSITIVE_INFINITY } });
+      await expect(cluster.run(running)).rejects.toBe(error);
+      expect(hw.stats().handlerRetries).toBe(0);
+    },
+  );
 });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { maxLookAhead } from '../../../client/consumer/core/finished-records.ts';
 import {
   copyRecordsTogether,
   HandlerLanes,
@@ -92,23 +93,23 @@ describe('concurrent record handling in a consumer', () => {
     await lanes.stop();
   });
 
-  it('limits how many records are tracked behind a stuck handler', async () => {
+  it('limits how far handlers run ahead of a stuck one', async () => {
     const stuck = partition(0);
     let end = (): void => undefined;
     const held = new Promise<void>((resolve) => {
       end = resolve;
     });
     const lanes = createLanes(2, ({ offset: at }) => (at === 0 ? held : Promise.resolve()));
-    for (let at = 0; at < 100_000; at++) await lanes.push(delivery(stuck, at));
+    for (let at = 0; at < maxLookAhead; at++) await lanes.push(delivery(stuck, at));
     let isAccepted = false;
-    const pushed = lanes.push(delivery(stuck, 100_000)).then(() => {
+    const pushed = lanes.push(delivery(stuck, maxLookAhead)).then(() => {
       isAccepted = true;
     });
     await nextTick();
     expect(isAccepted).toBe(false);
     end();
     await pushed;
-    expect(stuck.tracker.handled?.offset).toBeGreaterThanOrEqual(100_000);
+    expect(stuck.tracker.handled?.offset).toBeGreaterThanOrEqual(maxLookAhead);
     await lanes.stop();
   });
 

@@ -1,9 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { Consumer } from '../../../client/consumer/consumer.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -115,8 +117,8 @@ describe('Consumer.run', () => {
     const hw = await cluster.connect();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
-    const deadLetter = { topic: 'failed', retries: 9, retryPauseMs: 10_000 };
-    const running = consumer.run(() => Promise.reject(new Error('no')), { deadLetter });
+    const retry = { initialDelayMs: 10_000 };
+    const running = consumer.run(() => Promise.reject(new Error('no')), { retry });
     await cluster.time.advance(2_000);
     await cluster.run(consumer.close());
     await expect(cluster.run(running)).resolves.toBeUndefined();
@@ -202,11 +204,12 @@ describe('Consumer.run', () => {
     cluster.createTopic('orders');
     const hw = await cluster.connect();
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    await cluster.time.advance(1_000);
+    cluster.elect(cluster.createTopic('failed'), 0, 3);
+    await cluster.time.advance(100);
     const running = consumer.run(() => Promise.reject(new Error('no')), {
       deadLetter: { topic: 'failed' },
     });
-    await cluster.time.advance(1_000);
-    cluster.elect(cluster.createTopic('failed'), 0, 3);
     cluster.network.crash('b3', true);
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
     await cluster.time.advance(1_000);
@@ -221,7 +224,10 @@ describe('Consumer.run', () => {
     [{ concurrency: { perKey: 16 } }, /unknown option "perKey"/],
     [{ deadletter: { topic: 'failed' } }, /unknown option "deadletter"; expected deadLetter/],
     [{ deadLetter: { topic: undefined } }, /deadLetter.topic undefined/],
-    [{ deadLetter: { topic: 'failed', retries: Number.NaN } }, /deadLetter.retries NaN/],
+    [{ retry: 3 }, /retry: expected an object, not 3/],
+    [{ retry: { retries: Number.NaN } }, /retry.retries NaN/],
+    [{ retry: { initialDelay: 5 } }, /expected initialDelayMs/],
+    [{ retry: { initialDelayMs: 50, maxDelayMs: 5 } }, /retry.maxDelayMs 5: expected at least/],
   ])('rejects the options %j before handling any record', async (options, message) => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
@@ -248,10 +254,69 @@ describe('Consumer.run', () => {
       { concurrency: { byKey: 4 } },
     );
     await cluster.time.advance(5_000);
-    expect(cluster.commits).toEqual([]);
+    expect(cluster.commits).toEqual([0]);
     unblock.abort();
     await cluster.time.advance(5_000);
     expect(cluster.commits.at(-1)).toBe(4);
     await cluster.run(Promise.all([consumer.close(), running]));
+  });
+});
+
+describe('records finished beyond the committed offset', () => {
+  const billing = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+
+  /** Leaves `a` and `c` unfinished, and `b` and `d` finished, after a failed run. */
+  async function setUp() {
+    cluster = new FakeCluster();
+    const topic = cluster.createTopic('orders');
+    const hw = await cluster.connect();
+    const send = (value: string) => cluster.run(hw.producer().send({ topic: 'orders', value }));
+    for (const value of 'abcd') await send(value);
+    const consumer = hw.consumer(billing);
+    const handler = async (record: ReadRecord): Promise<void> => {
+      if ('bd'.includes(record.text())) return;
+      await new Promise<void>((resolve) => cluster.clientClock.after(100, resolve));
+      throw new Error('no');
+    };
+    await expect(cluster.run(consumer.run(handler, { concurrency: { byKey: 4 } }))).rejects.toThrow(
+      'no',
+    );
+    return { hw, topic, consumer, send };
+  }
+
+  async function handleRest(consumer: Consumer): Promise<string> {
+    const handled: string[] = [];
+    void consumer.run((record) => void handled.push(record.text()));
+    await cluster.time.advance(3_000);
+    return handled.join('');
+  }
+
+  it('are skipped by the next run', async () => {
+    const { consumer } = await setUp();
+    expect(await handleRest(consumer)).toBe('ac');
+    expect(cluster.commits.at(-1)).toBe(4);
+  });
+
+  it('are passed on by an owner that commits before reaching them', async () => {
+    const { hw, consumer } = await setUp();
+    await cluster.run(consumer.close());
+    const second = hw.consumer(billing);
+    await cluster.run(second.commit(await cluster.run(nextRecord(second[Symbol.asyncIterator]()))));
+    await cluster.run(second.close());
+    expect(await handleRest(hw.consumer(billing))).toBe('c');
+  });
+
+  it('are delivered again after a seek', async () => {
+    const { consumer } = await setUp();
+    consumer.seek({ topic: 'orders', partition: 0, offset: 0n });
+    expect(await handleRest(consumer)).toBe('abcd');
+  });
+
+  it('do not hide the records that replace them after an unclean election', async () => {
+    const { hw, topic, consumer, send } = await setUp();
+    await cluster.run(consumer.close());
+    cluster.elect(topic, 0, 2, 1);
+    await send('e');
+    expect(await handleRest(hw.consumer(billing))).toBe('ace');
   });
 });

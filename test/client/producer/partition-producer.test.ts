@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { BatchWaiters } from '../../../client/producer/batch-waiters.ts';
 import { PartitionProducer } from '../../../client/producer/partition-producer.ts';
 import { Session } from '../../../client/session.ts';
+import { createCounters } from '../../../client/stats.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
@@ -27,6 +28,7 @@ function writeWith(
   const freed: Buffer[] = [];
   const partition = new PartitionProducer(
     {
+      counters: createCounters(),
       clock: nodeClock,
       random: new SeededRandom(1),
       session: new Session(),

@@ -215,3 +215,19 @@ describe('an invalid request whose error message exceeds the inter-node message 
     await time.complete(client.admin.deleteTopic('t'), 30_000);
   });
 });
+
+describe('createTopic with ifNotExists', () => {
+  it('gives racing callers the same topic, leaves it unchanged and reports other errors', async () => {
+    const { world, client } = await startCluster(['controller', 'broker'], 2_000);
+    const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
+    const create = (spec: object) =>
+      client.admin.createTopic({ name: 'a.b', ifNotExists: true, ...spec });
+    const [first, second] = await run(Promise.all([create({}), create({})]));
+    expect([second, await run(create({ partitions: 3 }))]).toEqual([first, first]);
+    expect((await run(client.admin.describeTopic('a.b'))).partitions).toHaveLength(1);
+    await expect(run(create({ name: 'a_b' }))).rejects.toMatchObject({ code: 'INVALID_TOPIC' });
+    await expect(create({ ifNotExists: 'yes' })).rejects.toThrow(
+      'ifNotExists "yes": expected true or false',
+    );
+  });
+});

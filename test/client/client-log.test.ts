@@ -1,0 +1,100 @@
+import { pino } from 'pino';
+import { describe, expect, it } from 'vitest';
+import { openClient } from '../../client/client.ts';
+import { startCluster } from '../sim/scenarios/setup.ts';
+import { ordersCluster } from './support/orders-cluster.ts';
+import { writeRecords } from './support/records.ts';
+
+/** Connects to a simulated cluster with a pino logger. Topic `orders` needs both of its replicas. */
+async function setUp() {
+  const {
+    world: { time },
+    cluster,
+  } = await startCluster(['controller', 'broker', 'broker'], 2_000);
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  const lines: { code?: string; msg: string }[] = [];
+  const logger = pino(
+    {},
+    { write: (line) => void lines.push(JSON.parse(line) as { msg: string }) },
+  );
+  const hw = await run(
+    openClient(cluster.clientRuntime('app'), { brokers: cluster.addresses, logger }),
+  );
+  await run(hw.admin.createTopic({ name: 'orders', config: { 'min.insync.replicas': 2 } }));
+  const warnings = () =>
+    lines.flatMap(({ code, msg }) => (code === undefined ? [] : `${code}: ${msg}`));
+  return { time, cluster, hw, run, lines, warnings };
+}
+
+describe('client logging', () => {
+  it('logs rebalances, and no warnings while healthy or idle', async () => {
+    const { time, hw, run, lines } = await setUp();
+    void hw.consumer({ group: 'g', topics: ['orders'] }).run(() => undefined);
+    await run(hw.producer().send({ topic: 'orders', value: 'v' }));
+    await time.advance(10_000);
+    expect(lines).toMatchObject([
+      { level: 30, group: 'g', partitions: [{ topic: 'orders', partition: 0 }] },
+    ]);
+  });
+
+  it('warns once about a send below the minimum ISR', async () => {
+    const { time, cluster, hw, warnings } = await setUp();
+    cluster.node(3)?.kill();
+    await time.advance(3_000);
+    void hw.producer().send({ topic: 'orders', value: 'v' });
+    await time.advance(6_000);
+    expect(warnings()).toEqual([
+      expect.stringMatching(/SEND_STALLED.*orders\/0.*NOT_ENOUGH_REPLICAS/),
+    ]);
+    await time.advance(10_000);
+    expect(warnings()).toHaveLength(1);
+    expect(hw.stats().sendRetries).toBeGreaterThan(0);
+  });
+
+  it('warns about reads, groups and requests that wait for unreachable brokers', async () => {
+    const { time, cluster, hw, warnings } = await setUp();
+    hw.consumer({ group: 'g', topics: ['orders'] });
+    await time.advance(2_000);
+    for (const broker of cluster.brokers) broker.kill();
+    await time.advance(8_000);
+    for (const name of ['FETCH', 'GROUP', 'REQUEST'])
+      expect(warnings().join()).toContain(`${name}_STALLED`);
+    expect(hw.stats()).toMatchObject({ isConnected: false, consumers: [{ isJoined: false }] });
+  });
+
+  it('warns about a pattern that matches nothing', async () => {
+    const { time, hw, warnings } = await setUp();
+    hw.consumer({ group: 'g', topicPattern: 'order' });
+    await time.advance(8_000);
+    expect(warnings()).toEqual([expect.stringContaining('no whole topic name matches "order"')]);
+  });
+
+  it('warns about a misspelt topic by default, but not with logger: false', async () => {
+    const { cluster, hw } = await ordersCluster();
+    hw.consumer({ group: 'g', topics: ['ordrs'] });
+    (await cluster.connect({ logger: false })).consumer({ group: 'h', topics: ['ordrs'] });
+    await cluster.time.advance(3_000);
+    expect(cluster.warnings).toEqual([
+      'HIGHWATER_TOPIC_MISSING: A consumer in group "g" is waiting for topic "ordrs", which does not exist. Did you mean "orders"?',
+    ]);
+  });
+
+  it('keeps consuming when the logger throws', async () => {
+    const { cluster } = await ordersCluster();
+    const fail = (): void => {
+      throw new Error('broken');
+    };
+    const hw = await cluster.connect({ logger: { debug: fail, info: fail, warn: fail } });
+    await writeRecords({ cluster, hw }, 0, 1);
+    void hw.consumer({ group: 'g', topics: ['orders'], from: 'earliest' }).run(() => undefined);
+    await cluster.time.advance(3_000);
+    expect(cluster.commits).toEqual([1]);
+  });
+
+  it.each(['debug', null, {}])('rejects %j as a logger', async (logger) => {
+    const { cluster } = await ordersCluster();
+    await expect(cluster.connect({ logger: logger as never })).rejects.toThrow(
+      /^logger .* has no debug method: expected/,
+    );
+  });
+});
