@@ -46,6 +46,7 @@ export type {
   GroupResetStep,
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
+export type { ClusterHealth, VoterHealth } from './admin/health.ts';
 export type {
   DrainProgress,
   LeavingProgress,

@@ -180,7 +180,7 @@ interface LatencyResult {
   readonly nodeLoopP99Ms: number;
 }
 
-const loopDelayMetric = 'highwater_event_loop_delay_p99_ms';
+const loopDelayMetric = 'highwater_event_loop_delay_p99_seconds';
 
 /** Runs individual measurements, each on a new topic that is verified afterwards. */
 class LatencyRuns {
@@ -304,7 +304,7 @@ class LatencyRuns {
   async #nodeLoopP99Ms(): Promise<number> {
     const { nodes } = this.#ours.cluster;
     const found = await Promise.all([...nodes].map((node) => node.metric(loopDelayMetric)));
-    return Math.max(...found.map((ms) => ms ?? Number.NaN));
+    return Math.max(...found.map((seconds) => (seconds ?? Number.NaN) * 1_000));
   }
 
   #count(recordsPerSecond: number): number {

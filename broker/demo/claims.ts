@@ -1,4 +1,7 @@
-/** A lesson's assertions. Each records the expected and the observed value for the verdict. */
+/**
+ * A lesson's assertions. Each is a sentence for the verdict, in which `{}` stands for the observed
+ * value and `{record}` for a count, such as "no records" or "1 record".
+ */
 
 export interface Claim {
   /** What is being checked, as shown to the user. */
@@ -22,7 +25,12 @@ export class Claims {
 
   equals(claim: string, observed: ClaimValue, expected: ClaimValue): void {
     const [seen, wanted] = [formatValue(observed), formatValue(expected)];
-    this.#claims.push({ claim, expected: wanted, observed: seen, holds: seen === wanted });
+    this.#claims.push({
+      claim: fillIn(claim, seen),
+      expected: wanted,
+      observed: seen,
+      holds: seen === wanted,
+    });
   }
 
   atMost(claim: string, observed: number, max: number): void {
@@ -48,8 +56,20 @@ export class Claims {
     { observed, expected }: { readonly observed: number; readonly expected: string },
     holds: boolean,
   ): void {
-    this.#claims.push({ claim, expected, observed: formatValue(observed), holds });
+    const seen = formatValue(observed);
+    this.#claims.push({ claim: fillIn(claim, seen), expected, observed: seen, holds });
   }
+}
+
+function fillIn(sentence: string, value: string): string {
+  return sentence.replace(/\{(.*?)\}/, (_, noun: string) => {
+    if (noun === '') return value;
+    return `${value === '0' ? 'no' : value} ${noun}${value === '1' ? '' : 's'}`;
+  });
+}
+
+export function explainFailure({ observed, expected }: Claim): string {
+  return `This check failed: the result was ${observed} (expected ${expected}).`;
 }
 
 export type ClaimValue = string | number | bigint | boolean | readonly ClaimValue[];

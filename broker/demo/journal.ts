@@ -15,7 +15,7 @@ const hiddenKinds = new Set([
 /** Reports each event once until closed, continuing across controller failovers. */
 export function followJournal(
   client: Client,
-  onEvent: (text: string) => void,
+  onEvent: (event: ClusterEvent) => void,
 ): { close(): Promise<void> } {
   const stop = new AbortController();
   const ended = follow(client, onEvent, stop.signal);
@@ -29,7 +29,7 @@ export function followJournal(
 
 async function follow(
   client: Client,
-  onEvent: (text: string) => void,
+  onEvent: (event: ClusterEvent) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const seen = new Set<string>();
@@ -39,7 +39,7 @@ async function follow(
         const key = `${event.wallMs} ${event.kind} ${event.subject}`;
         if (seen.has(key)) continue;
         seen.add(key);
-        if (!hiddenKinds.has(event.kind)) onEvent(formatEvent(event));
+        if (!hiddenKinds.has(event.kind)) onEvent(event);
       }
     } catch {
       // The broker or the active controller is gone. Retry with the next one.

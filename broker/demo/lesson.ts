@@ -59,7 +59,7 @@ export async function playLesson(lazy: LazyLesson, options: PlayOptions): Promis
   } catch (caught) {
     if (signal.aborted) throw caught;
     const { code, message } = HighwaterError.from(caught);
-    claims.equals('The lesson ran to completion', `${code}: ${message}`, 'no error');
+    claims.equals('The lesson ran to completion.', `${code}: ${message}`, 'no error');
   } finally {
     finished.abort();
   }

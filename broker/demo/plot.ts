@@ -2,7 +2,7 @@
  * Renders line, step and bar charts as inline SVG. Colours come from the page's style sheet, which
  * handles light and dark mode.
  */
-import type { BarPlot, LinePlot, Plot } from './recording.ts';
+import type { BarPlot, LinePlot, Plot, PlotMark } from './recording.ts';
 
 const size = { width: 860, height: 260, left: 64, right: 16, top: 16, bottom: 34 };
 const barHeight = 26;
@@ -10,9 +10,11 @@ const barLabelWidth = 230;
 /** Number of series colours in the style sheet. Further series reuse them. */
 export const seriesColours = 6;
 const gridLines = 4;
+/** Labels of marks take turns on this many rows, so that close ones do not overlap. */
+const markRows = 4;
 
-export function plotSvg(plot: Plot): string {
-  return plot.kind === 'lines' ? linesSvg(plot) : barsSvg(plot);
+export function plotSvg(plot: Plot, marks: readonly PlotMark[] = []): string {
+  return plot.kind === 'lines' ? linesSvg(plot, marks) : barsSvg(plot);
 }
 
 /** Escapes text for use in HTML and SVG, including attribute values. */
@@ -20,7 +22,7 @@ export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
-function linesSvg(plot: LinePlot): string {
+function linesSvg(plot: LinePlot, marks: readonly PlotMark[]): string {
   const points = [...plot.series.values()].flat();
   const [minMs, maxMs] = timeRange(points.map(([ms]) => ms));
   const maxValue = roundUpToNice(Math.max(...points.map(([, value]) => value), 1));
@@ -50,9 +52,19 @@ function linesSvg(plot: LinePlot): string {
         `<text class="tick" x="${x(second * 1_000)}" y="${size.height - 12}" text-anchor="middle">${shortNumber(second)} s</text>`,
     ),
     ...paths,
+    ...marks
+      .filter(({ atMs }) => atMs >= minMs && atMs <= maxMs)
+      .sort((a, b) => a.atMs - b.atMs)
+      .map((mark, index) => markSvg(mark, Math.round(x(mark.atMs)), index % markRows)),
     '</svg>',
     `<p class="keys">${names.join(' ')}</p>`,
   ].join('');
+}
+
+function markSvg({ kind, label }: PlotMark, left: number, row: number): string {
+  const [shift, anchor] = left > size.width * 0.7 ? [-5, 'end'] : [5, 'start'];
+  const top = size.top + row * 16;
+  return `<g class="mark ${kind}"><line x1="${left}" x2="${left}" y1="${top}" y2="${size.height - size.bottom}"/><text x="${left + shift}" y="${top + 12}" text-anchor="${anchor}">${escapeHtml(label)}</text></g>`;
 }
 
 function svgPath(

@@ -8,6 +8,7 @@ import { type PartitionRef, readReplica, until } from '../testing/cluster-view.t
 import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
+import { Recording } from './recording.ts';
 
 export interface ProbeOptions {
   readonly acks: Acks;
@@ -28,6 +29,12 @@ const prefix = 'probe ';
 
 export class Probes {
   readonly history = new History();
+  readonly #recording: Recording | undefined;
+
+  /** Failed writes are marked on the plots of `recording`. */
+  constructor(recording?: Recording) {
+    this.#recording = recording;
+  }
 
   /** Sends one record and waits for its outcome. */
   async send(
@@ -55,6 +62,10 @@ export class Probes {
     } catch (caught) {
       const { code, outcome, facts } = HighwaterError.from(caught);
       this.history.failed(value, outcome);
+      this.#recording?.mark(
+        'refusal',
+        `acks=${acks} write ${outcome === 'not-written' ? 'refused' : 'timed out'}`,
+      );
       return result(`${facts['lastCode'] ?? code}, ${outcome}`);
     } finally {
       await producer.close();
@@ -99,11 +110,11 @@ export async function verifyReplicas(
     for (const { damaged, misplaced } of [load, probes])
       total.wrong = Math.max(total.wrong, damaged + misplaced);
   }
-  claims.atLeast('Records acknowledged', total.acknowledged, 1);
-  claims.equals('Acknowledged records missing from a replica', total.lost, 0);
-  claims.equals('Duplicate records on a replica', total.duplicated, 0);
-  claims.equals('Records found although reported as not written', total.unexpected, 0);
-  claims.equals('Records altered or out of order', total.wrong, 0);
+  claims.atLeast('The cluster acknowledged {record}.', total.acknowledged, 1);
+  claims.equals('Every replica has every acknowledged record.', total.lost, 0);
+  claims.equals('No record was duplicated.', total.duplicated, 0);
+  claims.equals('No refused record was written.', total.unexpected, 0);
+  claims.equals('No record was altered or reordered.', total.wrong, 0);
   return total;
 }
 

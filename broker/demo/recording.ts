@@ -27,6 +27,13 @@ export interface BarPlot {
 
 export type Plot = LinePlot | BarPlot;
 
+/** A moment that is marked on every time-series plot. */
+export interface PlotMark {
+  readonly atMs: number;
+  readonly kind: 'fault' | 'election' | 'refusal';
+  readonly label: string;
+}
+
 /** A series that grows beyond this is thinned out by dropping every second point. */
 const maxPoints = 4_000;
 /** Later timeline entries are dropped. */
@@ -35,6 +42,7 @@ const maxEntries = 5_000;
 export class Recording {
   readonly timeline: TimelineEntry[] = [];
   readonly plots: Plot[] = [];
+  readonly marks: PlotMark[] = [];
   readonly #now: () => number;
   readonly #startMs: number;
 
@@ -53,6 +61,10 @@ export class Recording {
     const entry = { atMs: this.elapsedMs, kind, text };
     if (this.timeline.length < maxEntries) this.timeline.push(entry);
     return entry;
+  }
+
+  mark(kind: PlotMark['kind'], label: string, atMs = this.elapsedMs): void {
+    if (this.marks.length < maxEntries) this.marks.push({ atMs, kind, label });
   }
 
   /** Adds an empty time-series plot. */

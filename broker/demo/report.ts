@@ -1,4 +1,6 @@
 /** Renders a lesson as a self-contained HTML page with its verdict, plots and timeline. */
+
+import { explainFailure } from './claims.ts';
 import type { LessonOutcome } from './lesson.ts';
 import { escapeHtml, plotSvg } from './plot.ts';
 import type { TimelineEntry } from './recording.ts';
@@ -15,18 +17,24 @@ td,th{padding:.3rem .6rem .3rem 0;border-top:1px solid var(--rule);vertical-alig
 .good{color:var(--good)}.bad{color:var(--bad)}td.time{white-space:nowrap;text-align:right;font-variant-numeric:tabular-nums}
 tr.chapter td{font-weight:600}tr.event td{color:var(--dim);font-size:.9em}tr.explanation td{font-style:italic}
 svg{width:100%;height:auto}.grid{stroke:var(--rule)}.tick,.label{fill:var(--dim);font-size:12px}
+.fault{color:var(--bad)}.election{color:var(--good)}.refusal{color:var(--c3)}
+.mark line{stroke:currentColor;stroke-dasharray:4 3}.mark text{fill:currentColor;font-size:12px;stroke:var(--paper);stroke-width:4;paint-order:stroke}
 .line{fill:none;stroke-width:2}.bar{fill:var(--c0)}.keys{margin:0}.key{margin-right:1rem}.key::before{content:"■ "}
 ${[0, 1, 2, 3, 4, 5].map((index) => `.s${index}{stroke:var(--c${index})}.k${index}::before{color:var(--c${index})}`).join('')}`;
 
 export function reportPage(outcome: LessonOutcome): string {
   const { lesson, summary, holds, elapsedMs, claims, recording } = outcome;
-  const rows = claims.map(
-    ({ claim, expected, observed, holds: isTrue }) =>
-      `<tr><td class="${isTrue ? 'good' : 'bad'}">${isTrue ? '✓' : '✗'}</td><td>${escapeHtml(claim)}</td><td>${escapeHtml(observed)}</td><td class="dim">${escapeHtml(expected)}</td></tr>`,
+  const rows = claims.map((check) =>
+    check.holds
+      ? `<tr><td class="good">✓</td><td>${escapeHtml(check.claim)}</td></tr>`
+      : `<tr class="bad"><td>✗</td><td>${escapeHtml(check.claim)} ${escapeHtml(explainFailure(check))}</td></tr>`,
   );
   const plots = recording.plots
     .filter((plot) => (plot.kind === 'bars' ? plot.bars.length : plot.series.size) > 0)
-    .map((plot) => `<h2>${escapeHtml(plot.title)} (${escapeHtml(plot.unit)})</h2>${plotSvg(plot)}`);
+    .map(
+      (plot) =>
+        `<h2>${escapeHtml(plot.title)} (${escapeHtml(plot.unit)})</h2>${plotSvg(plot, recording.marks)}`,
+    );
   return [
     '<!doctype html><html lang="en"><head><meta charset="utf-8">',
     '<meta name="viewport" content="width=device-width,initial-scale=1">',
@@ -34,7 +42,7 @@ export function reportPage(outcome: LessonOutcome): string {
     `<h1>${escapeHtml(lesson)}</h1><p>${escapeHtml(summary)}</p>`,
     `<p class="${holds ? 'good' : 'bad'}">${holds ? 'The claim holds.' : 'The claim does not hold.'}</p>`,
     `<p class="dim">Ran with real processes on one machine in ${(elapsedMs / 1_000).toFixed(1)} s.</p>`,
-    '<table><thead><tr><th></th><th>claim</th><th>observed</th><th>expected</th></tr></thead><tbody>',
+    '<table><tbody>',
     ...rows,
     '</tbody></table>',
     ...plots,

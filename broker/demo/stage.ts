@@ -7,7 +7,7 @@ import { ProcessControl } from '../testing/dev/cluster-control.ts';
 import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
 import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
-import { followJournal } from './journal.ts';
+import { followJournal, formatEvent, parseElection } from './journal.ts';
 import { LessonCluster } from './lesson-cluster.ts';
 import type { Recording } from './recording.ts';
 import type { Story } from './story.ts';
@@ -62,9 +62,15 @@ export class Stage implements AsyncDisposable {
     const proxy = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
     this.onClose(() => proxy.close());
     this.story.observe(`The ${name} is up. Web console: ${proxy.address}`);
-    const journal = followJournal(cluster.client, (text) =>
-      this.story.event(label === undefined ? text : `${label}: ${text}`),
-    );
+    const journal = followJournal(cluster.client, (event) => {
+      const text = formatEvent(event);
+      this.story.event(label === undefined ? text : `${label}: ${text}`);
+      const election = parseElection(event);
+      // Events arrive with a delay, so the mark uses the controller's time.
+      const atMs = this.recording.elapsedMs - (Date.now() - event.wallMs);
+      if (election !== undefined)
+        this.recording.mark('election', `node ${election.leader} elected`, atMs);
+    });
     this.onClose(() => journal.close());
     return cluster;
   }

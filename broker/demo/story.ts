@@ -3,7 +3,7 @@
  * message is also added to the recording.
  */
 import type { Output } from '../../client/cli/output.ts';
-import type { Claims } from './claims.ts';
+import { type Claims, explainFailure } from './claims.ts';
 import type { Recording, TimelineEntry, TimelineEntryKind } from './recording.ts';
 
 export interface TerminalStyle {
@@ -83,11 +83,11 @@ export class Story {
   verdict(claims: Claims, takeaway: string): void {
     this.#print('');
     this.#print(this.#colourize('Verdict', 'bold'));
-    for (const { claim, expected, observed, holds } of claims.all) {
+    for (const check of claims.all) {
+      const { claim, holds } = check;
       const mark = this.#colourize(holds ? '✓' : '✗', holds ? 'green' : 'red');
       this.#printWrapped(`  ${mark} `, 4, claim);
-      const values = expected === observed ? observed : `${observed} (expected ${expected})`;
-      this.#printWrapped('      ', 6, values, 'dim');
+      if (!holds) this.#printWrapped('    ', 4, explainFailure(check), 'red');
     }
     const text = claims.hold ? 'The claim holds.' : 'The claim does not hold.';
     this.#print(this.#colourize(text, claims.hold ? 'green' : 'red'));

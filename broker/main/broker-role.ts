@@ -13,6 +13,7 @@ import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { ControllerClient } from '../cluster/controller-client.ts';
 import { MetadataCache } from '../cluster/metadata-cache.ts';
 import type { AdvertisedAddresses } from '../cluster/registration.ts';
+import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import {
   createGroupCoordinator,
   type GroupCoordinator,
@@ -118,6 +119,11 @@ export class BrokerRole {
 
   replicas(): Iterable<PartitionDriver> {
     return this.#replicaManager?.replicas() ?? [];
+  }
+
+  /** The consumer groups that this broker coordinates. */
+  *groups(): Iterable<GroupState> {
+    for (const shard of this.#groups?.readyShards() ?? []) yield* shard.peekAll();
   }
 
   /** Builds the broker API and registers its gRPC services. */

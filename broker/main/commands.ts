@@ -79,6 +79,13 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterDescribeCommand,
   },
   {
+    name: 'cluster health',
+    summary:
+      'Check the cluster. Exits 0 if healthy, 3 if unknown, 4 if degraded, 5 if unavailable.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-health.ts')).clusterHealthCommand,
+  },
+  {
     name: 'cluster events',
     summary: 'Show cluster events, such as elections and ISR changes.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterEventsCommand,

@@ -65,7 +65,6 @@ export class NodeHttp {
     const { config, machine, endpoint, authorizer } = options;
     const { clock, logger, certificates } = machine;
     const node = createNodeView({ ...options, clock, certificates });
-    serveMetrics(this.#server, nodeMetrics(node), clock, metricsAccessCheck(config, authorizer));
     const address = usesHttps(config) ? `https://${this.address}` : this.address;
     this.#console = createConsoleBackend({
       node,
@@ -76,6 +75,8 @@ export class NodeHttp {
       address: consoleAccess(config).kind === 'on' ? address : '',
       connect: consoleClientFactory(machine),
     });
+    const metrics = nodeMetrics(node, this.#console.telemetry);
+    serveMetrics(this.#server, metrics, clock, metricsAccessCheck(config, authorizer));
     serveConsole(this.#server, { ...this.#console, config, clock, authorizer });
   }
 

@@ -1,7 +1,8 @@
 /** Read-only access to a running node, for its metrics and its web console. */
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -26,6 +27,7 @@ interface ObservedBroker {
   readonly traffic: TrafficStats;
   /** Undefined until the broker has registered and caught up with the metadata. */
   readonly replicaManager: ReplicaManager | undefined;
+  groups(): Iterable<GroupState>;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
     readonly term: number;
@@ -68,6 +70,9 @@ export interface NodeView {
   /** Calls `listener` with each image once the broker has caught up, skipping replayed history. */
   watchImages(listener: (image: MetadataImage) => void): void;
   replicas(): Iterable<Partition>;
+  replica(topicId: TopicId, partition: PartitionNumber): Partition | undefined;
+  /** The consumer groups that this node coordinates. */
+  groups(): Iterable<GroupState>;
   /** Undefined until the node hosts replicas. */
   maintenance(): Pick<LogMaintenance, 'counts' | 'space'> | undefined;
   isReady(): boolean;
@@ -108,6 +113,8 @@ export function createNodeView(node: ObservedNode): NodeView {
       notify();
     },
     replicas: () => broker?.replicaManager?.replicas() ?? [],
+    replica: (topicId, partition) => broker?.replicaManager?.find(topicId, partition),
+    groups: () => broker?.groups() ?? [],
     maintenance: () => broker?.replicaManager?.maintenance,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,

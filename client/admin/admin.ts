@@ -10,6 +10,7 @@ import {
 } from './cluster-admin.ts';
 import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-events.ts';
 import type { SpreadPlan } from './core/spread-plan.ts';
+import { type ClusterHealth, checkHealth } from './health.ts';
 import {
   type DrainProgress,
   fetchSpreadPlan,
@@ -99,6 +100,12 @@ export interface Admin {
   /** Returns the brokers, voters and partition health, as known to the responding broker. */
   describeCluster(limits?: CallLimits): Promise<ClusterInfo>;
   /**
+   * Checks the controller quorum, every broker and every partition. Unlike
+   * {@link Admin.describeCluster}, it never takes stale metadata for current. `timeoutMs` (default
+   * 3000) applies to each of its two rounds of requests. Rejects if no broker responds.
+   */
+  health(limits?: CallLimits): Promise<ClusterHealth>;
+  /**
    * Asks one broker for its disk use and settings.
    *
    * @throws `UNKNOWN_BROKER` if the broker is not registered.
@@ -182,6 +189,7 @@ export function createAdmin(context: ClientContext): Admin {
     topicStats: (options) => fetchTopicStats(context, options),
     deleteRecords: (target, limits) => topics.deleteRecords(target, limits),
     describeCluster: (limits) => cluster.describe(limits),
+    health: (limits) => checkHealth(context, limits),
     describeBroker: (node, limits) => fetchBrokerDetails(context, node, limits),
     drain: (node, options) => cluster.drain(node, options),
     remove: (node, limits) => cluster.remove(node, limits),

@@ -1,5 +1,9 @@
 /** Admin operations on brokers, leaders, replicas, voters and the feature level. */
-import { adminService, type ElectLeaderRequest } from '../../proto/generated/highwater/v1/admin.ts';
+import {
+  adminService,
+  DescribeClusterResponse,
+  type ElectLeaderRequest,
+} from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -173,18 +177,7 @@ export class ClusterAdmin {
   }
 
   async describe(limits?: CallLimits): Promise<ClusterInfo> {
-    // `isDiskFull` describes only the responding broker.
-    const { isDiskFull: _, ...response } = await this.#calls.call(
-      adminService.describeCluster,
-      {},
-      limits,
-    );
-    return {
-      ...response,
-      controller: response.controller,
-      brokers: response.brokers.map(({ nodeId, ...broker }) => ({ node: nodeId, ...broker })),
-      voters: response.voters.map(({ nodeId, ...voter }) => ({ node: nodeId, ...voter })),
-    };
+    return toClusterInfo(await this.#calls.call(adminService.describeCluster, {}, limits));
   }
 
   async drain(
@@ -340,4 +333,17 @@ export class ClusterAdmin {
       limits,
     );
   }
+}
+
+/** Leaves out `isDiskFull`, which describes only the responding broker. */
+export function toClusterInfo({
+  isDiskFull: _,
+  ...response
+}: DescribeClusterResponse): ClusterInfo {
+  return {
+    ...response,
+    controller: response.controller,
+    brokers: response.brokers.map(({ nodeId, ...broker }) => ({ node: nodeId, ...broker })),
+    voters: response.voters.map(({ nodeId, ...voter }) => ({ node: nodeId, ...voter })),
+  };
 }

@@ -32,6 +32,17 @@ describe('Grafana files', () => {
     },
   );
 
+  it('the Prometheus rules have the same queries and thresholds as the Grafana alerts', () => {
+    const pattern = /"expr": "(.*?)".*?"type": "(gt|lt)",\s*"params": \[(.*?)\]/gs;
+    const alerts = [...readProjectFile('deploy/grafana/alerts.json').matchAll(pattern)];
+    const rules = [
+      ...readProjectFile('deploy/prometheus/alerts.yml').matchAll(/expr: (.* [<>] \S+)/g),
+    ];
+    expect(rules.map(([, rule]) => rule)).toEqual(
+      alerts.map(([, query, type, limit]) => [query, type === 'gt' ? '>' : '<', limit].join(' ')),
+    );
+  });
+
   it('the not-ready alert also fires for a node that is down and exports nothing', () => {
     const [rule = ''] =
       readProjectFile('deploy/grafana/alerts.json')

@@ -103,12 +103,14 @@ export class AdminApi {
     return describeCluster(metadata, storage()?.maintenance.space.isOutOfSpace ?? false);
   }
 
-  /** Confirms the quorum, and waits until this broker's descriptions are at least as recent. */
-  async describeQuorum(context: RequestContext): Promise<VoterLiveness> {
+  /** Confirms the quorum, then describes the cluster from metadata that is at least as recent. */
+  async describeQuorum(
+    context: RequestContext,
+  ): Promise<VoterLiveness & { cluster: ClusterDescription }> {
     this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
     const liveness = await this.#options.controller.voterLiveness(context);
     await waitForLatestMetadata(this.#options, context);
-    return liveness;
+    return { ...liveness, cluster: this.describeCluster(context) };
   }
 
   describeBroker(context: RequestContext): DiskUsage & Pick<AdminApiOptions, 'settings'> {

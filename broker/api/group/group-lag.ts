@@ -88,7 +88,7 @@ export async function measureGroupLag(
   );
 }
 
-function withRecordLag(lag: PartitionLag, replica: Partition | undefined): PartitionLag {
+export function withRecordLag(lag: PartitionLag, replica: Partition | undefined): PartitionLag {
   // A replica that is out of sync, or has an old high watermark, would understate the lag.
   if (replica?.isInIsr !== true || !replica.isHighWatermarkCurrent) return lag;
   const { highWatermark } = replica;
@@ -97,7 +97,7 @@ function withRecordLag(lag: PartitionLag, replica: Partition | undefined): Parti
   return { ...lag, highWatermark, lagRecords: 0, lagBytes: 0, lagMs: 0 };
 }
 
-async function withByteAndTimeLag(
+export async function withByteAndTimeLag(
   lag: PartitionLag,
   replica: Partition | undefined,
   clock: Clock,

@@ -161,6 +161,11 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.readCommitted((groups) => Array.from(groups.values(), select));
   }
 
+  /** The groups including uncommitted changes. For metrics only: clients must use `read`. */
+  peekAll(): Iterable<GroupState> {
+    return this.state.values();
+  }
+
   /** Deletes an empty group. Resolves to false if it does not exist. */
   async delete(group: string): Promise<boolean> {
     this.checkReady();

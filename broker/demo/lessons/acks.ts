@@ -103,11 +103,15 @@ async function checkClaims(
     'records',
     loads.map(({ acks }) => ({ label: acks, value: lost.get(acks) ?? 0 })),
   );
-  claims.atLeast('Lost at acks=none', lost.get('none') ?? 0, 1);
-  claims.atLeast('Lost at acks=leader', lost.get('leader') ?? 0, 1);
-  claims.equals('Lost at acks=semi-sync', lost.get('semi-sync') ?? -1, 0);
-  claims.equals('Lost at acks=all', lost.get('all') ?? -1, 0);
-  claims.atMost('Median latency of acks=none relative to acks=all', p50('none') / p50('all'), 1);
+  claims.atLeast('The crash lost {record} at acks=none.', lost.get('none') ?? 0, 1);
+  claims.atLeast('The crash lost {record} at acks=leader.', lost.get('leader') ?? 0, 1);
+  claims.equals('The crash lost {record} at acks=semi-sync.', lost.get('semi-sync') ?? -1, 0);
+  claims.equals('The crash lost {record} at acks=all.', lost.get('all') ?? -1, 0);
+  claims.atMost(
+    'The median write at acks=none took {} times as long as at acks=all.',
+    p50('none') / p50('all'),
+    1,
+  );
 }
 
 function formatLatencies(latencies: readonly number[]): string {

@@ -73,15 +73,23 @@ async function crashIsolatedLeader(
     for (const node of placement) {
       const found = await readValues(cluster, { topic, partition, node }, survives ? 2 : 1);
       claims.equals(
-        `Written at acks=${acks}, read from node ${node}`,
+        `Node ${node} ${survives ? 'has' : 'lost'} the record written at acks=${acks}.`,
         found,
         survives ? ['before', 'alone'] : ['before'],
       );
     }
   }
-  claims.equals('Outcome before the crash at acks=leader', outcomes[0] ?? '', 'acknowledged');
-  claims.equals('Outcome before the crash at acks=semi-sync', outcomes[1] ?? '', 'pending');
-  claims.equals('Outcome before the crash at acks=all', outcomes[2] ?? '', 'pending');
+  claims.equals(
+    'Before the crash, the write at acks=leader was {}.',
+    outcomes[0] ?? '',
+    'acknowledged',
+  );
+  claims.equals(
+    'Before the crash, the write at acks=semi-sync was {}.',
+    outcomes[1] ?? '',
+    'pending',
+  );
+  claims.equals('Before the crash, the write at acks=all was {}.', outcomes[2] ?? '', 'pending');
   story.step(
     'Every replica was read back. The verdict compares its records with what was acknowledged.',
   );
@@ -132,15 +140,17 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
     'node 1 leads',
   );
   const found = await readValues(cluster, { ...payments, node: 1 }, 1);
-  claims.equals('Replicas that stored the semi-sync record', holders, [2, 3]);
-  claims.equals('The partition waited for the operator', leaderless, true);
-  claims.equals('The partition reported what it was waiting for', waitingFor !== '', true);
+  claims.equals('Nodes 2 and 3 stored the semi-sync record.', holders, [2, 3]);
+  claims.equals('The partition waited for the operator.', leaderless, true);
+  claims.equals('The partition reported what it was waiting for.', waitingFor !== '', true);
   claims.equals(
-    'The dry run lists node 1 and its stored end',
+    'The dry run lists node 1 and its stored end.',
     candidates.some(({ node, storedEnd }) => node === 1 && storedEnd === 1n),
     true,
   );
-  claims.equals('Records left after the unclean election', found, ['on all three']);
+  claims.equals('Only the record on all three replicas survived the unclean election.', found, [
+    'on all three',
+  ]);
 }
 
 function outcomeAfterTimeout(send: Promise<unknown>): Promise<string> {

@@ -48,11 +48,11 @@ export const controllerLesson: Lesson = {
     await client.admin.createTopic({ name: 'third' }, { timeoutMs: 20_000 });
     await writer.waitForAcks(50);
     await writer.stop();
-    claims.equals('Topics after the standby took over', topics.toSorted(), [
+    claims.equals('The standby took over with every topic.', topics.toSorted(), [
       target.topic,
       'second',
     ]);
-    claims.equals('Sends that failed', writer.failed, 0);
+    claims.equals('The producer saw {failed send}.', writer.failed, 0);
     await checkControllerTraffic(stage, cluster, writer.acknowledged * valueBytes);
     await verifyReplicas(claims, cluster, { load: writer.history, probes });
   },
@@ -81,7 +81,7 @@ async function killActive(
     'Standbys continuously replicate and apply the metadata log, so taking over only requires winning an election.',
   );
   claims.equals(
-    'Another controller is active',
+    'Another controller is active.',
     controllers.includes(next) && next !== active,
     true,
   );
@@ -116,9 +116,17 @@ async function loseMajority(
   story.explain(
     'acks=all depends only on the ISR. acks=leader relies on a single node, so it needs a lease from a majority of the controllers. Metadata changes need that majority too.',
   );
-  claims.atLeast('Acknowledged at acks=all without controllers', writer.acknowledged - before, 50);
-  claims.equals('acks=leader, without a lease', atLeader.text, 'LEASE_LOST, not-written');
-  claims.equals('A topic was created without controllers', created === 'done', false);
+  claims.atLeast(
+    'Without controllers, the leader acknowledged {record} at acks=all.',
+    writer.acknowledged - before,
+    50,
+  );
+  claims.equals(
+    'Without a lease, the leader refused a write at acks=leader.',
+    atLeader.text,
+    'LEASE_LOST, not-written',
+  );
+  claims.equals('No topic could be created without controllers.', created === 'done', false);
   return second;
 }
 
@@ -140,10 +148,18 @@ async function checkControllerTraffic(
   const found = await Promise.all(
     controllers.map((id) => containsText(cluster.node(id).data, marker)),
   );
-  claims.atMost('Traffic from brokers to controllers, as % of record bytes', share, 10);
-  claims.equals('Controllers with the marker record on disk', found.filter(Boolean).length, 0);
+  claims.atMost('Traffic from brokers to controllers was {}% of the record bytes.', share, 10);
+  claims.equals(
+    'The marker record is on the disks of {controller}.',
+    found.filter(Boolean).length,
+    0,
+  );
   const brokers = await Promise.all(cluster.brokers.map(({ data }) => containsText(data, marker)));
-  claims.equals('Brokers with the marker record on disk', brokers.filter(Boolean).length, 3);
+  claims.equals(
+    'The marker record is on the disks of {broker}.',
+    brokers.filter(Boolean).length,
+    3,
+  );
 }
 
 async function containsText(directory: string, text: string): Promise<boolean> {

@@ -79,20 +79,32 @@ export const detectionLesson: Lesson = {
     );
     const [short, middle, long] = outcomes;
     if (short === undefined || middle === undefined || long === undefined) return;
-    claims.atLeast('Elections with a 0.2 s timeout', short.elections, 2);
-    claims.atLeast('Elections with a 2 s timeout', middle.elections, 1);
+    claims.atLeast('A 0.2 s timeout caused {election}.', short.elections, 2);
+    claims.atLeast('A 2 s timeout caused {election}.', middle.elections, 1);
     claims.atMost(
-      'Elections with 2 s, which must not exceed those with 0.2 s',
+      'The 2 s timeout caused no more elections than the 0.2 s timeout.',
       middle.elections,
       short.elections,
     );
-    claims.equals('Elections with a 10 s timeout', long.elections, 0);
-    claims.atLeast('Longest stall with 10 s, in ms (the whole pause)', longest(long), wholePauseMs);
-    claims.atMost('Longest stall with 2 s, relative to 10 s', longest(middle) / longest(long), 1);
+    claims.equals('A 10 s timeout caused {election}.', long.elections, 0);
+    claims.atLeast(
+      'With 10 s, writes stalled for the whole pause of {} ms.',
+      longest(long),
+      wholePauseMs,
+    );
+    claims.atMost(
+      'With 2 s, the longest stall was {} times that with 10 s.',
+      longest(middle) / longest(long),
+      1,
+    );
     // 0.2 s is not compared with 2 s: on a busy machine, extra elections can cost more than they
     // save.
-    claims.atMost('Longest stall with 0.2 s, relative to 10 s', longest(short) / longest(long), 1);
-    claims.equals('Failed sends', sum(outcomes.map(({ failed }) => failed)), 0);
+    claims.atMost(
+      'With 0.2 s, the longest stall was {} times that with 10 s.',
+      longest(short) / longest(long),
+      1,
+    );
+    claims.equals('The producers saw {failed send}.', sum(outcomes.map(({ failed }) => failed)), 0);
   },
 };
 

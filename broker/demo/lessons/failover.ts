@@ -34,6 +34,7 @@ export const failoverLesson: Lesson = {
     story.explain(
       'The kernel closes the connections, so the failure is detected immediately. The controller commits a new leader epoch with no leader. Each replica that applies it stops accepting records from the old leader, and reports its verified epoch and stored end offset. The highest report wins.',
     );
+    recording.mark('fault', `node ${leader.id} killed`);
     await leader.kill('SIGKILL');
     await writer.waitForAcks(300);
     const gapMs = writer.takeLongestGapMs();
@@ -59,11 +60,11 @@ export const failoverLesson: Lesson = {
 
     const { acknowledged } = await verifyReplicas(claims, cluster, { load: writer.history });
     story.step(`${acknowledged} records were acknowledged; every replica was read to its end.`);
-    claims.equals('Sends that failed', writer.failed, 0);
-    claims.atMost('Longest time without an acknowledgement, in ms', gapMs, maxGapMs);
-    claims.atLeast('Epoch of the new leader', election.epoch, epoch + 1);
+    claims.equals('The producer saw {failed send}.', writer.failed, 0);
+    claims.atMost('The longest wait between acknowledgements was {} ms.', gapMs, maxGapMs);
+    claims.atLeast('The new leader took over in epoch {}.', election.epoch, epoch + 1);
     claims.equals(
-      'The new leader had the best report: highest verified epoch, then longest stored log',
+      'The new leader had the best report: highest verified epoch, then longest stored log.',
       election.leader,
       election.best,
     );

@@ -40,7 +40,7 @@ export const isrLesson: Lesson = {
     stage.onClose(() => sampler.stop());
     const writer = new SteadyWriter(client, { topic: target.topic, ...load });
     stage.onClose(() => writer.stop());
-    const probes = new Probes();
+    const probes = new Probes(stage.recording);
     const sendAtAll: Scene['sendAtAll'] = (limit) =>
       probes.send(client, target, { acks: 'all', ...limit });
     const scene = { stage, cluster, leader, writer, sampler, sendAtAll };
@@ -50,7 +50,7 @@ export const isrLesson: Lesson = {
     );
     await writer.waitForAcks(60);
     claims.equals(
-      'A write at acks=all with three in sync',
+      'With three replicas in sync, a write at acks=all was acknowledged.',
       (await sendAtAll()).text,
       'acknowledged',
     );
@@ -60,7 +60,7 @@ export const isrLesson: Lesson = {
     cluster.processes.network.heal();
     await waitForLeader(client, target, 3);
     claims.equals(
-      'A write at acks=all once all have caught up',
+      'Once all replicas had caught up, a write at acks=all was acknowledged.',
       (await sendAtAll()).text,
       'acknowledged',
     );
@@ -78,6 +78,7 @@ async function slowFirst(scene: Scene, node: number): Promise<void> {
   story.explain(
     `The high watermark is the lowest stored offset in the ISR, so the slow follower holds it back while the log grows. After ${maxLagMs} ms of lag (replica.lag.time.max.ms), the leader asks the controller to remove that follower.`,
   );
+  recording.mark('fault', `node ${node} throttled`);
   processes.network.slow(leader, node, slowBytesPerSecond);
   await waitForLeader(client, target, 2);
   const shrunkMs = recording.elapsedMs;
@@ -87,10 +88,14 @@ async function slowFirst(scene: Scene, node: number): Promise<void> {
   const { isr } = await partitionInfo(client, target);
   const gap = maxGap(sampler.samples.filter(({ atMs }) => atMs < shrunkMs));
   const advance = advanceSince(sampler.samples, shrunkMs, 'watermark');
-  claims.atLeast('Largest gap between log end offset and high watermark, in records', gap, 20);
-  claims.equals('The slow follower left the ISR', !isr.includes(node), true);
-  claims.atLeast('High watermark advance after the ISR shrank, in records', advance, 20);
-  claims.equals('A write at acks=all with two in sync', result.text, 'acknowledged');
+  claims.atLeast('The high watermark fell {record} behind the log end offset.', gap, 20);
+  claims.equals('The slow follower left the ISR.', !isr.includes(node), true);
+  claims.atLeast('After the ISR shrank, the high watermark advanced by {record}.', advance, 20);
+  claims.equals(
+    'With two replicas in sync, a write at acks=all was acknowledged.',
+    result.text,
+    'acknowledged',
+  );
 }
 
 async function slowSecond(scene: Scene, node: number): Promise<void> {
@@ -98,6 +103,7 @@ async function slowSecond(scene: Scene, node: number): Promise<void> {
   const { story, claims, recording } = stage;
   const { client, target, processes } = cluster;
   story.chapter(`Node ${node} is throttled too. The ISR falls below its minimum.`);
+  recording.mark('fault', `node ${node} throttled`);
   processes.network.slow(leader, node, slowBytesPerSecond);
   await waitForLeader(client, target, 1);
   // The change is committed, but the leader may not have applied it yet.
@@ -118,13 +124,13 @@ async function slowSecond(scene: Scene, node: number): Promise<void> {
   const watermarkAdvance = advanceSince(sampler.samples, belowMs, 'watermark');
   const logAdvance = advanceSince(sampler.samples, belowMs, 'logEnd');
   claims.equals(
-    'A write at acks=all below min ISR',
+    'Below min ISR, a write at acks=all was refused and not written.',
     rejected.text,
     'NOT_ENOUGH_REPLICAS, not-written',
   );
-  claims.equals('Eligible leader replicas below min ISR', elr, [node]);
-  claims.equals('High watermark advance below min ISR, in records', watermarkAdvance, 0);
-  claims.atLeast('Log end offset advance below min ISR, in records', logAdvance, 20);
+  claims.equals('The replica that left the ISR last stayed eligible to lead.', elr, [node]);
+  claims.equals('Below min ISR, the high watermark stood still.', watermarkAdvance, 0);
+  claims.atLeast('Below min ISR, the log still grew by {record}.', logAdvance, 20);
 }
 
 function maxGap(samples: readonly PartitionSample[]): number {

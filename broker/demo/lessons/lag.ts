@@ -71,7 +71,7 @@ async function measureThroughput(
     { label: 'one from each replica', value: spreadRate / 1e3 },
   ]);
   claims.between(
-    'Read throughput from three replicas, relative to one',
+    'Three replicas served reads {} times as fast as one.',
     spreadRate / Math.max(1, leaderRate),
     [1.8, 4.5],
   );
@@ -142,6 +142,7 @@ async function measureStaleness(
   story.chapter(
     `Replication from node ${leader} to node ${slow} is throttled to 10 KB/s, while 25 KB/s are written.`,
   );
+  recording.mark('fault', `node ${slow} throttled`);
   processes.network.slow(leader, slow, 10_000);
   await waitForLeader(client, target, 2);
   await agesFor(settleMs);
@@ -156,10 +157,26 @@ async function measureStaleness(
   await agesFor(settleMs);
   const healed = await agesFor(watchMs);
   report(healed);
-  claims.atMost('Median record age on a healthy follower, in ms', healthy(slow), freshMs);
-  claims.atLeast('Median age on the throttled follower', slowed(slow), freshMs);
-  claims.atMost('Median age on the other follower at the same time', slowed(other), freshMs);
-  claims.atMost('Median age on the throttled follower after it caught up', healed(slow), freshMs);
+  claims.atMost(
+    'On a healthy follower, the median record was {} ms old when read.',
+    healthy(slow),
+    freshMs,
+  );
+  claims.atLeast(
+    'On the throttled follower, the median record was {} ms old.',
+    slowed(slow),
+    freshMs,
+  );
+  claims.atMost(
+    'Meanwhile, the median record on the other follower was {} ms old.',
+    slowed(other),
+    freshMs,
+  );
+  claims.atMost(
+    'After the throttled follower caught up, its median record was {} ms old.',
+    healed(slow),
+    freshMs,
+  );
 }
 
 const sendIntervalMs = 20;

@@ -28,6 +28,7 @@ export const rollingLesson: Lesson = {
       story.chapter(`Node ${node.id} is shut down and restarted.`);
       pids.add(node.pid);
       writer.takeLongestGapMs();
+      recording.mark('fault', `node ${node.id} stopped`);
       await node.kill('SIGTERM');
       node.start();
       await node.ready();
@@ -43,8 +44,8 @@ export const rollingLesson: Lesson = {
     await writer.stop();
     await sampler.stop();
     recording.bars('Longest time without an acknowledgement', 'ms', gaps);
-    claims.equals('Distinct processes (two per node)', pids.size, 6);
-    claims.equals('Sends that failed', writer.failed, 0);
+    claims.equals('Every node was restarted once.', pids.size, 6);
+    claims.equals('The producer saw {failed send}.', writer.failed, 0);
     await verifyReplicas(claims, cluster, { load: writer.history });
   },
 };

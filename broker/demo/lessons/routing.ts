@@ -34,9 +34,13 @@ export const routingLesson: Lesson = {
     await producer.send({ ...target, value: 'old' });
     const fromFollower = await readNow(client, { ...target, readFrom: behind, session });
     story.observe(`The client opened: ${[...new Set(dialled)].join(', ')}.`);
-    claims.equals('Writes went to', nodesFor('produce'), [`produce to node ${leader}`]);
-    claims.equals('Reads went to', nodesFor('fetch'), [`fetch to node ${behind}`]);
-    claims.equals('The follower serves the record', fromFollower, ['old']);
+    claims.equals('Writes went only to the leader.', nodesFor('produce'), [
+      `produce to node ${leader}`,
+    ]);
+    claims.equals('Reads went only to the chosen follower.', nodesFor('fetch'), [
+      `fetch to node ${behind}`,
+    ]);
+    claims.equals('The follower serves the record.', fromFollower, ['old']);
 
     story.chapter(`Replication to node ${behind} is blocked, and newer records are written.`);
     processes.network.hold(leader, behind);
@@ -60,11 +64,17 @@ export const routingLesson: Lesson = {
     story.step(`Node ${behind} has caught up and completes the waiting read: "${late}".`);
     await waitForLeader(cluster.client, target, 3);
     const all = await readNow(client, { ...target, readFrom: other, session });
-    claims.equals('Read from the lagging replica without a token', stale, ['old']);
-    claims.equals('Read with the token while the replica lags', early, 'nothing yet');
-    claims.equals('Read with the token after the replica caught up', late, 'new');
-    claims.equals('Read with the token from another replica', elsewhere, 'new');
-    claims.equals('Final contents of the partition', all, ['old', 'middle', 'new']);
+    claims.equals('Without a token, the lagging replica returned only the old record.', stale, [
+      'old',
+    ]);
+    claims.equals(
+      'With the token, the read waited while the replica lagged.',
+      early,
+      'nothing yet',
+    );
+    claims.equals('The read returned the new record once the replica had caught up.', late, 'new');
+    claims.equals('With the token, another replica returned the new record.', elsewhere, 'new');
+    claims.equals('The partition holds all three records in order.', all, ['old', 'middle', 'new']);
   },
 };
 

@@ -78,14 +78,18 @@ export const scaleLesson: Lesson = {
     const ratio = (layout: Layout, baseline: Layout): number =>
       (rate.get(layout.topic) ?? 0) / Math.max(1, rate.get(baseline.topic) ?? 0);
     const { alone, followed, spread, crowded } = layouts;
-    claims.atMost('Throughput with three replicas, relative to one', ratio(followed, alone), 1.7);
     claims.atMost(
-      'Throughput of three partitions on one leader, relative to one partition',
+      'Three replicas gave {} times the throughput of one.',
+      ratio(followed, alone),
+      1.7,
+    );
+    claims.atMost(
+      'Three partitions on one leader gave {} times the throughput of one partition.',
       ratio(crowded, followed),
       1.7,
     );
     claims.atLeast(
-      'Throughput of three partitions on three leaders, relative to one partition',
+      'Three partitions on three leaders gave {} times the throughput of one partition.',
       ratio(spread, followed),
       1.8,
     );

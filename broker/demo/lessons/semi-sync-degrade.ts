@@ -33,7 +33,7 @@ export const semiSyncDegradeLesson: Lesson = {
       config: settings,
     });
     await waitForLeader(client, strict, 3);
-    const [probes, strictProbes] = [new Probes(), new Probes()];
+    const [probes, strictProbes] = [new Probes(stage.recording), new Probes(stage.recording)];
     const send = () => probes.send(client, target, { acks });
     const sendUntilNotDegraded = () =>
       until(
@@ -54,6 +54,7 @@ export const semiSyncDegradeLesson: Lesson = {
     story.step(`acks=semi-sync: stored by nodes ${normal.receipt?.storedBy.join(' and ') ?? ''}.`);
 
     story.chapter(`Replication from node ${leader.id} to both followers is blocked.`);
+    recording.mark('fault', 'followers cut off');
     for (const id of followers) processes.network.hold(leader.id, id);
     const degraded = await send();
     recording.point(plot, 'orders', degraded.latencyMs);
@@ -95,33 +96,37 @@ async function checkClaims(
   const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
   const gaugeAfter = await leader.metric(degradedGauge);
   claims.equals(
-    'Degraded while the followers are healthy',
+    'With healthy followers, the write was not degraded.',
     normal.receipt?.isDegraded ?? true,
     false,
   );
-  claims.equals('Degraded with the followers cut off', degraded.receipt?.isDegraded ?? false, true);
-  claims.equals('Replicas that stored the degraded write', degraded.receipt?.storedBy ?? [], [
+  claims.equals(
+    'With the followers cut off, the write was degraded.',
+    degraded.receipt?.isDegraded ?? false,
+    true,
+  );
+  claims.equals('Only the leader stored the degraded write.', degraded.receipt?.storedBy ?? [], [
     leader.id,
   ]);
-  claims.atLeast('Wait before degrading, in ms', degraded.latencyMs, timeoutMs - 50);
-  claims.equals('The next write is degraded too', next.receipt?.isDegraded ?? false, true);
+  claims.atLeast('The leader waited {} ms before degrading.', degraded.latencyMs, timeoutMs - 50);
+  claims.equals('The next write is degraded too.', next.receipt?.isDegraded ?? false, true);
   claims.equals(
-    `${degradedGauge}, during and after the fault`,
+    `The gauge ${degradedGauge} was 1 during the fault and 0 after it.`,
     [gauge ?? -1, gaugeAfter ?? -1],
     [1, 0],
   );
   claims.equals(
-    'Outcome of the write to "strict"',
+    'The write to "strict" failed as maybe-written.',
     failed.text.split(', ')[1] ?? '',
     'maybe-written',
   );
   claims.atLeast(
-    'Replicas that store a write after recovery',
+    'After recovery, a write was stored by {replica}.',
     recovered.receipt?.storedBy.length ?? 0,
     2,
   );
   claims.equals(
-    'The leader logged the degradation and the recovery',
+    'The leader logged the degradation and the recovery.',
     [events.includes('semi-sync-degraded'), events.includes(recovery)],
     [true, true],
   );

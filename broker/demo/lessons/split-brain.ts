@@ -25,10 +25,14 @@ export const splitBrainLesson: Lesson = {
     stage.onClose(() => sampler.stop());
     const minority = await cluster.clientLimitedTo(old);
     const majority = await cluster.clientLimitedTo(...others.map((id) => cluster.node(id)));
-    const [minorityProbes, majorityProbes] = [new Probes(), new Probes()];
+    const [minorityProbes, majorityProbes] = [
+      new Probes(stage.recording),
+      new Probes(stage.recording),
+    ];
     const before = await majorityProbes.send(client, target, { acks: 'all' });
 
     story.chapter(`Node ${old.id}, the leader, is isolated together with one client.`);
+    recording.mark('fault', `node ${old.id} isolated`);
     processes.network.isolate(old.id, [...others, processes.nodes.length]);
     const early = await minorityProbes.send(minority, target, {
       acks: 'leader',
@@ -93,7 +97,10 @@ async function checkClaims(
     story.observe(`Node ${id} holds: ${texts.join(' | ')}`);
     // The majority side wrote `00000000 all` before the isolation and `00000001 all` during it.
     nodesWithLostRecord += texts.some((text) => text.endsWith(' leader')) ? 1 : 0;
-    claims.equals(`Records on node ${id}`, texts, ['probe 00000000 all', 'probe 00000001 all']);
+    claims.equals(`Node ${id} holds exactly the two records acknowledged at acks=all.`, texts, [
+      'probe 00000000 all',
+      'probe 00000001 all',
+    ]);
   }
   story.step(
     `The record that the isolated leader acknowledged at acks=leader is now on ${nodesWithLostRecord} nodes. That is the risk of this level.`,
@@ -104,21 +111,37 @@ async function checkClaims(
     { label: 'isolated, acks=leader, no lease', value: results.late.latencyMs },
     { label: 'majority, acks=all', value: results.served.latencyMs },
   ]);
-  claims.equals('Before the isolation, acks=all', results.before.text, 'acknowledged');
-  claims.equals('Isolated, acks=leader, lease held', results.early.text, 'acknowledged');
-  claims.equals('Nodes that still hold that record', nodesWithLostRecord, 0);
-  claims.equals('Isolated, acks=all', results.atAll.text.split(', ')[1] ?? '', 'maybe-written');
   claims.equals(
-    'Isolated, acks=leader, lease expired',
+    'Before the isolation, a write at acks=all was acknowledged.',
+    results.before.text,
+    'acknowledged',
+  );
+  claims.equals(
+    'While its lease lasted, the isolated leader acknowledged a write at acks=leader.',
+    results.early.text,
+    'acknowledged',
+  );
+  claims.equals('That record survived on {node}.', nodesWithLostRecord, 0);
+  claims.equals(
+    'On the isolated leader, a write at acks=all failed as maybe-written.',
+    results.atAll.text.split(', ')[1] ?? '',
+    'maybe-written',
+  );
+  claims.equals(
+    'After its lease expired, the isolated leader refused a write at acks=leader.',
     results.late.text,
     'LEASE_LOST, not-written',
   );
-  claims.equals('Majority, acks=all', results.served.text, 'acknowledged');
-  claims.equals('Another node leads', next !== old, true);
-  claims.equals('The new leader has a later epoch', (epochs[1] ?? 0) > (epochs[0] ?? 0), true);
-  claims.equals('The old leader logged that it stepped down', log.includes('stepped-down'), true);
   claims.equals(
-    'The old leader logged that it truncated its log',
+    'The majority acknowledged a write at acks=all.',
+    results.served.text,
+    'acknowledged',
+  );
+  claims.equals('Another node leads.', next !== old, true);
+  claims.equals('The new leader has a later epoch.', (epochs[1] ?? 0) > (epochs[0] ?? 0), true);
+  claims.equals('The old leader logged that it stepped down.', log.includes('stepped-down'), true);
+  claims.equals(
+    'The old leader logged that it truncated its log.',
     log.includes('"truncated"'),
     true,
   );

@@ -5,7 +5,8 @@ import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { ControllerLinks } from '../../cluster/controller-links.ts';
 import type { Certificates, NodeCertificates } from '../../security/certificates.ts';
-import type { NodeView } from '../node-view.ts';
+import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
+import type { ClusterStatus, NodeView } from '../node-view.ts';
 import { ClientPool } from './client-pool.ts';
 import type { ConsoleClient } from './console-client.ts';
 import { EventFollower } from './event-follower.ts';
@@ -30,6 +31,7 @@ export interface ConsoleBackendOptions {
 
 export interface ConsoleBackend {
   readonly feed: LiveFeed;
+  readonly telemetry: PeerTelemetry;
   readonly clients: ClientPool;
   close(): Promise<void>;
 }
@@ -48,7 +50,14 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
     onActive: () => undefined,
   });
   const readLocal = () => readLocalTelemetry(node, address);
-  const telemetry = new PeerTelemetry({ nodeId, endpoint, clock, logger, readLocal });
+  const telemetry = new PeerTelemetry({
+    nodeId,
+    endpoint,
+    clock,
+    logger,
+    readLocal,
+    lagMeter: new ConsumerLagMeter(node),
+  });
   const events = new EventFollower({
     activeController: () => node.cluster().controller,
     term: () => node.cluster().term,
@@ -58,7 +67,14 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
       return links.call(controller, controlMethods.readEvents, request, readEventsTimeoutMs);
     },
   });
-  const feed = new LiveFeed({ nodeId, clock, telemetry, events, view: () => node.cluster() });
+  const view = (): ClusterStatus => {
+    const status = node.cluster();
+    events.observeQuorum(nodeId, status, clock.wall());
+    return status;
+  };
+  // Also notices an outage while no console is open.
+  node.watchImages(view);
+  const feed = new LiveFeed({ nodeId, clock, telemetry, events, view });
   const clients = new ClientPool({
     clock,
     certificates,
@@ -66,6 +82,7 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
   });
   return {
     feed,
+    telemetry,
     clients,
     close() {
       links.close();

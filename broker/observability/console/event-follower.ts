@@ -1,6 +1,8 @@
 /** Polls the controllers' event journal and retains the latest events for the web console. */
 import type { EventRow } from '../../../proto/console/messages.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { EventJournalReader, type EventJournalSource } from '../../cluster/event-journal-reader.ts';
+import type { ClusterStatus } from '../node-view.ts';
 
 const maxEvents = 2_000;
 
@@ -9,6 +11,8 @@ export class EventFollower {
   readonly #recent: EventRow[] = [];
   #unsent: EventRow[] = [];
   #isReading = false;
+  #hasBeenInTouch = false;
+  #quorumLostAtMs: number | undefined;
 
   constructor(source: EventJournalSource) {
     this.#reader = new EventJournalReader(source, { kind: '', subject: '' }, 0);
@@ -24,6 +28,30 @@ export class EventFollower {
     const unsent = this.#unsent;
     this.#unsent = [];
     return unsent;
+  }
+
+  /**
+   * Adds an event when this node loses or regains the quorum. The journal cannot record the loss,
+   * because only an active controller writes to it.
+   */
+  observeQuorum(node: NodeId, { isStale, image, term }: ClusterStatus, wallMs: number): void {
+    const lostAtMs = this.#quorumLostAtMs;
+    this.#hasBeenInTouch ||= !isStale;
+    if (!this.#hasBeenInTouch || isStale === (lostAtMs !== undefined)) return;
+    this.#quorumLostAtMs = isStale ? wallMs : undefined;
+    const [kind, reason] =
+      lostAtMs === undefined
+        ? [
+            'quorum-lost',
+            'no contact with a majority of the controllers; the state of the cluster is unknown',
+          ]
+        : [
+            'quorum-restored',
+            `contact with the controllers resumed after ${((wallMs - lostAtMs) / 1_000).toFixed(1)} s`,
+          ];
+    // Sorts after the journal's events of the same revision.
+    const position = { revision: image.revision, sequence: Number.MAX_SAFE_INTEGER };
+    this.#add([{ ...position, term, wallMs, kind, subject: `node ${node}`, reason, evidence: {} }]);
   }
 
   /** Reads the next page, unless a read is already in flight. */

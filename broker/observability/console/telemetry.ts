@@ -5,17 +5,27 @@
  * At most one request is in flight per node, so slow nodes are polled less often.
  */
 import {
+  ConsumerLag,
+  ConsumerPosition,
+  MeasureLagRequest,
+  MeasureLagResponse,
   ReadTelemetryRequest,
   ReadTelemetryResponse,
   type TopicTelemetry,
 } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
-import { acceptRequests, type LinkRequests, openRequests } from '../../../proto/link/requests.ts';
+import {
+  acceptRequests,
+  type LinkCallHandler,
+  type LinkRequests,
+  openRequests,
+} from '../../../proto/link/requests.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { monitorLoopDelay } from '../metrics/loop-delay.ts';
 import type { NodeView } from '../node-view.ts';
 
@@ -25,6 +35,8 @@ export interface PeerTelemetryOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readLocal(): ReadTelemetryResponse;
+  /** Measures consumer lag on this node's replicas, for another node's metrics. */
+  readonly lagMeter?: ConsumerLagMeter;
 }
 
 /** A node's latest report, and when it arrived by this node's monotonic clock. */
@@ -40,6 +52,7 @@ interface Peer {
 }
 
 const readTelemetryMethod = 1;
+const measureLagMethod = 2;
 const timeoutMs = 2_000;
 
 export class PeerTelemetry {
@@ -54,7 +67,8 @@ export class PeerTelemetry {
       endpoint,
       'telemetry',
       () => ({
-        calls: new Map([
+        calls: new Map<number, LinkCallHandler>([
+          [measureLagMethod, ({ payload }) => this.#serveLag(payload)],
           [
             readTelemetryMethod,
             () =>
@@ -86,6 +100,26 @@ export class PeerTelemetry {
   disconnect(): void {
     for (const { requests } of this.#peers.values()) requests.close();
     this.#peers.clear();
+  }
+
+  /** Has another node measure consumer lag on its replicas. */
+  async measureLag(
+    address: PeerAddress,
+    positions: readonly ConsumerPosition[],
+  ): Promise<readonly ConsumerLag[]> {
+    const request = { header: new Uint8Array(0), payload: MeasureLagRequest.encode({ positions }) };
+    const { payload } = await this.#getPeer(address).requests.call(
+      measureLagMethod,
+      request,
+      timeoutMs,
+    );
+    return MeasureLagResponse.decode(payload).lags;
+  }
+
+  async #serveLag(request: Buffer) {
+    const { positions } = MeasureLagRequest.decode(request);
+    const lags = (await this.#options.lagMeter?.measure(positions)) ?? [];
+    return { header: new Uint8Array(0), payload: MeasureLagResponse.encode({ lags }) };
   }
 
   #pollPeer(address: PeerAddress): void {

@@ -3,33 +3,24 @@
 import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { usageByTopic } from '../../api/admin/log-usage.ts';
 import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
 import type { NodeView } from '../node-view.ts';
-import { monitorLoopDelay } from './loop-delay.ts';
-import { MetricsRegistry } from './registry.ts';
-import { addReplicationMetrics } from './replication-metrics.ts';
-import type { TrafficStats } from './traffic.ts';
+import { addGroupMetrics, type LagPeers } from './group-metrics.ts';
+import { addProcessMetrics } from './process-metrics.ts';
+import { type HistogramData, MetricsRegistry } from './registry.ts';
+import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
+import type { TopicTraffic, TrafficStats } from './traffic.ts';
 
-/** One per process however many nodes it hosts, and on real time even if theirs is simulated. */
-let readLoopDelayMs: (() => number) | undefined;
+const maxTopicSeries = 1_000;
 
 /** The help texts are also the source of the generated metrics reference. */
-export function nodeMetrics(node: NodeView): MetricsRegistry {
+export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   const registry = new MetricsRegistry();
-  readLoopDelayMs ??= monitorLoopDelay(nodeClock);
   registry.gauge('highwater_ready', '1 if the node is ready to serve, else 0.', () =>
     Number(node.isReady()),
   );
   addQuorumGauges(registry, node);
-  registry.gauge(
-    'highwater_event_loop_delay_p99_ms',
-    '99th percentile of event-loop delay since the last scrape.',
-    readLoopDelayMs,
-  );
-  registry.gauge('highwater_resident_bytes', 'Resident memory of the process.', () =>
-    process.memoryUsage.rss(),
-  );
   registry.gauge(
     'highwater_certificate_expires_seconds',
     "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
@@ -48,6 +39,9 @@ export function nodeMetrics(node: NodeView): MetricsRegistry {
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);
   addMaintenanceCounters(registry, node);
+  addTopicMetrics(registry, node);
+  addGroupMetrics(registry, node, peers);
+  addProcessMetrics(registry);
   return registry;
 }
 
@@ -113,16 +107,57 @@ function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): vo
     'Bytes sent to consumers. Excludes replication.',
     () => traffic.fetchedBytes,
   );
-  registry.histogram('highwater_produce_ms', 'Produce request latency in milliseconds.', () => [
-    [{}, traffic.produceMs],
+  registry.histogram('highwater_produce_seconds', 'Produce request latency.', () => [
+    [{}, inSeconds(traffic.produceMs)],
   ]);
   registry.histogram(
-    'highwater_request_ms',
-    'Unary request latency in milliseconds, by method. Fetch includes its wait for records.',
+    'highwater_request_seconds',
+    'Unary request latency, by method. Fetch includes its wait for records.',
     () =>
       [...traffic.requestMs]
         .filter(([, { counts }]) => counts.some((count) => count > 0))
-        .map(([method, latencies]) => [{ method }, latencies]),
+        .map(([method, latencies]) => [{ method }, inSeconds(latencies)]),
+  );
+}
+
+function inSeconds({ bounds, counts, sum }: HistogramData): HistogramData {
+  return { bounds: bounds.map((ms) => ms / 1_000), counts, sum: sum / 1_000 };
+}
+
+function addTopicMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const topics = registry.oncePerScrape(() =>
+    usageByTopic(node.replicas(), node.traffic).flatMap(({ logs, ...usage }) => {
+      const topic = node.image()?.topics.get(usage.topicId)?.name;
+      const sizeBytes = logs.reduce((sum, log) => sum + log.sizeBytes, 0);
+      return topic === undefined ? [] : { ...usage, topic, sizeBytes };
+    }),
+  );
+  const samples = (key: keyof TopicTraffic | 'sizeBytes') => () =>
+    keepLargest(
+      topics().map((usage) => [{ topic: usage.topic }, usage[key]]),
+      maxTopicSeries,
+    );
+  registry.gauge(
+    'highwater_topic_size_bytes',
+    "Size of this node's replicas, by topic.",
+    samples('sizeBytes'),
+  );
+  const counters = [
+    ['produced_bytes', 'Bytes accepted from producers, by topic.', 'producedBytes'],
+    ['produced_records', 'Records accepted from producers, by topic.', 'producedRecords'],
+    ['fetched_bytes', 'Bytes sent to consumers, by topic.', 'fetchedBytes'],
+    [
+      'fetched_records',
+      'Records sent to consumers, by topic. Counted by offset, so compacted records are included.',
+      'fetchedRecords',
+    ],
+  ] as const;
+  for (const [name, help, key] of counters)
+    registry.counter(`highwater_topic_${name}_total`, help, samples(key));
+  registry.gauge(
+    'highwater_topics_omitted',
+    `Topics left out of each per-topic metric, which reports its ${maxTopicSeries} largest values.`,
+    () => Math.max(0, topics().length - maxTopicSeries),
   );
 }
 

@@ -29,8 +29,8 @@ export class MetricsRegistry {
   /** Functions that clear the `oncePerScrape` caches. */
   readonly #cacheResets: (() => void)[] = [];
 
-  counter(name: string, help: string, read: () => number): void {
-    this.#add({ name, kind: 'counter', help, lines: () => [`${name} ${read()}`] });
+  counter(name: string, help: string, samples: GaugeSamples): void {
+    this.#add({ name, kind: 'counter', help, lines: () => sampleLines(name, samples) });
   }
 
   /** `counts` has one more entry than `bounds`, for the `+Inf` bucket. */
@@ -40,16 +40,7 @@ export class MetricsRegistry {
   }
 
   gauge(name: string, help: string, samples: GaugeSamples): void {
-    this.#add({
-      name,
-      kind: 'gauge',
-      help,
-      lines: async () => {
-        const read = await samples();
-        if (typeof read === 'number') return [`${name} ${read}`];
-        return read.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
-      },
-    });
+    this.#add({ name, kind: 'gauge', help, lines: () => sampleLines(name, samples) });
   }
 
   /**
@@ -98,6 +89,12 @@ export class MetricsRegistry {
       throw new Error(`metric ${metric.name} is registered twice`);
     this.#metrics.set(metric.name, metric);
   }
+}
+
+async function sampleLines(name: string, samples: GaugeSamples): Promise<string[]> {
+  const read = await samples();
+  if (typeof read === 'number') return [`${name} ${read}`];
+  return read.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
 }
 
 function histogramLines(

@@ -55,9 +55,9 @@ function addLagGauges(registry: MetricsRegistry, view: NodeView): void {
     () => samples('records'),
   );
   registry.gauge(
-    'highwater_follower_lag_ms',
+    'highwater_follower_lag_seconds',
     'Time since a follower was last caught up, per partition led by this node.',
-    () => samples('ms'),
+    () => samples('ms').map(([labels, ms]) => [labels, ms / 1_000]),
   );
   const meter = new LagMeter(view.clock, measureTimeoutMs);
   registry.gauge(

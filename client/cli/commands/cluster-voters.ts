@@ -35,10 +35,10 @@ export const clusterVotersCommand: Command = {
       const [action = 'list', node] = context.positionals;
       if (action !== 'list') await runAction(context, client, action, node);
       else if (node !== undefined) throw new UsageError('"list" takes no node argument');
-      const { voters, controller } = await client.admin.describeCluster({ signal: context.signal });
-      warnIfStale(context.output, 'quorum', controller);
+      const { voters, status } = await client.admin.health({ signal: context.signal });
+      if (status === 'unknown') warnIfStale(context.output, 'quorum', undefined);
       context.output.rows(
-        ['node', 'address', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
+        ['node', 'address', 'status', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
         voters.map((voter) => ({ ...voter })),
       );
       for (const { node: id, hasLostStorage } of voters)
@@ -46,7 +46,8 @@ export const clusterVotersCommand: Command = {
           context.output.note(
             `node ${id} cannot vote because its storage ID has changed. Remove it from the voters, then add it again.`,
           );
-      return exitCodes.ok;
+      // A change that was applied has succeeded, even if an election follows it.
+      return status === 'unknown' && action === 'list' ? exitCodes.unreachable : exitCodes.ok;
     }),
 };
 

@@ -20,10 +20,19 @@ export const clusterDescribeCommand: Command = {
   run: (context) =>
     withClient(context, async (client) => {
       const { output } = context;
-      const { brokers, voters, ...cluster } = await client.admin.describeCluster({
-        signal: context.signal,
-      });
-      warnIfStale(output, 'cluster', cluster.controller);
+      const health = await client.admin.health({ signal: context.signal });
+      const { brokers, voters, ...lastKnown } = health.cluster;
+      const isKnown = health.status !== 'unknown';
+      if (!isKnown) warnIfStale(output, 'cluster', undefined);
+      // JSON omits an unknown number, so that the field never changes its type.
+      const unknown = output.isJson ? undefined : 'unknown';
+      const masked = {
+        controller: unknown,
+        offlinePartitions: unknown,
+        underReplicatedPartitions: unknown,
+        underMinIsrPartitions: unknown,
+      };
+      const cluster = { health: health.status, ...lastKnown, ...(isKnown ? {} : masked) };
       if (output.isJson) {
         output.value({
           ...cluster,
@@ -34,13 +43,14 @@ export const clusterDescribeCommand: Command = {
       output.print('');
       output.rows(
         ['node', 'address', 'rack', 'state', 'leaders', 'replicas'],
-        brokers.map((broker) => ({ ...broker })),
+        brokers.map((broker) => ({ ...broker, state: isKnown ? broker.state : 'unknown' })),
       );
       output.print('');
       output.rows(
-        ['voter', 'address', 'isActive', 'isLearner'],
-        voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
+        ['voter', 'address', 'status', 'isActive', 'isLearner'],
+        health.voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
       );
+      if (!isKnown) return exitCodes.unreachable;
       suggestSpread(output, brokers);
       return exitCodes.ok;
     }),
@@ -53,7 +63,8 @@ function suggestSpread(output: Output, brokers: readonly BrokerInfo[]): void {
   if (!hasMovableReplicas || empty.length === 0) return;
   const nodes = empty.map(({ node }) => node).join(', ');
   output.print('');
-  output.print(`Node ${nodes} has no replicas yet. Run "highwater cluster spread" to rebalance.`);
+  const subject = empty.length === 1 ? `Node ${nodes} has` : `Nodes ${nodes} have`;
+  output.print(`${subject} no replicas yet. Run "highwater cluster spread" to rebalance.`);
 }
 
 export const clusterReassignCommand: Command = {

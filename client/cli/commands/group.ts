@@ -1,12 +1,23 @@
 /** `highwater group list|describe|reset|delete`. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { GroupInfo } from '../../admin/group-admin.ts';
+import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import type { GroupInfo, GroupSummaryInfo } from '../../admin/group-admin.ts';
+import { ignoreUnavailable } from '../../admin/statistics.ts';
 import type { Client } from '../../client.ts';
 import type { ReadStart } from '../../reader/reader-options.ts';
 import { integerOption, parseTimestamp } from '../arguments.ts';
-import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import type { Row } from '../output.ts';
+
+/** How long `group list` spends on measuring lag. */
+const lagTimeoutMs = 10_000;
 
 export const groupListCommand: Command = {
   options: clusterOptions,
@@ -14,9 +25,15 @@ export const groupListCommand: Command = {
   run: (context) =>
     withClient(context, async (client) => {
       const groups = await client.groups.list({ signal: context.signal });
+      const lags = await totalLags(context, client, groups);
       context.output.rows(
-        ['group', 'state', 'members'],
-        groups.map(({ group, state, members }) => ({ group, state, members })),
+        ['group', 'state', 'members', 'lag'],
+        groups.map(({ group, state, members }) => ({
+          group,
+          state,
+          members,
+          lag: lags.get(group),
+        })),
       );
       return exitCodes.ok;
     }),
@@ -124,6 +141,31 @@ async function reportDryRun(
     output.note(
       `group "${group}" has ${members} active members; stop them before resetting its offsets`,
     );
+}
+
+/** Returns each group's lag in records, omitting those that are not fully known in time. */
+async function totalLags(
+  context: CommandContext,
+  client: Client,
+  groups: readonly GroupSummaryInfo[],
+): Promise<Map<string, bigint>> {
+  const clock = commandClock(context);
+  const deadlineMs = clock.now() + lagTimeoutMs;
+  const lags = new Map<string, bigint>();
+  await forEachConcurrent(groups, 16, async ({ group }) => {
+    const timeoutMs = Math.floor(deadlineMs - clock.now());
+    if (timeoutMs <= 0) return;
+    const info = await client.groups
+      .describe(group, { signal: context.signal, timeoutMs })
+      .catch(ignoreUnavailable);
+    const records = info?.partitions.map(({ lagRecords }) => lagRecords);
+    if (records?.every((lag) => lag !== undefined))
+      lags.set(
+        group,
+        records.reduce((sum, lag) => sum + lag, 0n),
+      );
+  });
+  return lags;
 }
 
 function memberRows({ members }: GroupInfo): Row[] {

@@ -1,5 +1,6 @@
 /** `highwater topic create|list|describe|alter|delete`. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionStats } from '../../admin/statistics.ts';
 import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList, parsePairs } from '../arguments.ts';
@@ -105,9 +106,21 @@ export const topicDescribeCommand: Command = {
       const { controller } = await client.admin.describeCluster(limits);
       const topic = await client.admin.describeTopic(name, limits);
       warnIfStale(context.output, 'topic', controller);
+      const [stats] = await client.admin.topicStats({ ...limits, topic: name });
       context.output.rows(
-        ['partition', 'leader', 'epoch', 'replicas', 'isr', 'elr', 'waitingFor'],
-        partitionRows(topic),
+        [
+          'partition',
+          'leader',
+          'epoch',
+          'replicas',
+          'isr',
+          'elr',
+          'start',
+          'watermark',
+          'bytes',
+          'waitingFor',
+        ],
+        partitionRows(topic, stats?.partitions ?? []),
       );
       context.output.print('');
       context.output.rows(
@@ -243,7 +256,7 @@ async function listTopics(
   }
 }
 
-function partitionRows(topic: TopicInfo): Row[] {
+function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]): Row[] {
   return topic.partitions.map((info) => ({
     partition: info.partition,
     leader: info.leader,
@@ -251,6 +264,9 @@ function partitionRows(topic: TopicInfo): Row[] {
     replicas: info.replicas,
     isr: info.isr,
     elr: info.elr,
+    start: stats[info.partition]?.logStart,
+    watermark: stats[info.partition]?.highWatermark,
+    bytes: stats[info.partition]?.sizeBytes,
     semiSyncMembers: info.semiSyncMembers,
     waitingFor: info.waitingFor === '' ? undefined : info.waitingFor,
   }));

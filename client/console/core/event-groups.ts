@@ -51,7 +51,8 @@ function areClose(a: EventRow, b: EventRow): boolean {
 /** Classifies an event by its kind, and an ISR change by whether the ISR grew. */
 export function eventTone({ kind, evidence }: EventRow): EventTone {
   if (kind === 'isr-changed') return isrGrew(evidence) ? 'recovery' : 'loss';
-  if (/^(round-waiting|address-shared|controller-cut-off|unclean)/.test(kind)) return 'warning';
+  if (/^(round-waiting|address-shared|controller-cut-off|quorum-lost|unclean)/.test(kind))
+    return 'warning';
   if (kind.endsWith('-elected')) return 'election';
   if (/(shrunk|fenced|removed|opened|lost|halted)$/.test(kind) && !kind.endsWith('unfenced'))
     return 'loss';

@@ -12,6 +12,18 @@ describe('checks in a demo lesson', () => {
     expect(claims.all.map(({ holds }) => holds)).toEqual([true, false]);
   });
 
+  it('puts the observed value into the sentence', () => {
+    const claims = new Claims();
+    for (const lost of [0, 1, 2]) claims.equals('It lost {record}.', lost, 0);
+    claims.atMost('It took {} ms.', 12, 20);
+    expect(claims.all.map(({ claim }) => claim)).toEqual([
+      'It lost no records.',
+      'It lost 1 record.',
+      'It lost 2 records.',
+      'It took 12 ms.',
+    ]);
+  });
+
   it('records the expected and the observed value', () => {
     const claims = new Claims();
     claims.equals('held by', [2, 3], [2, 3]);

@@ -12,6 +12,10 @@ function page(): string {
     now += 100;
     recording.point(plot, `node "${index % 2}"`, index * index);
   }
+  recording.mark('fault', 'node 1 killed', 300);
+  recording.mark('election', 'node 2 elected', 310);
+  recording.mark('refusal', 'write refused');
+  recording.mark('election', 'after the plot', 9_000);
   recording.bars('Gaps', 'ms', [{ label: 'kill <b>', value: 120 }]);
   recording.add('event', 'leader-elected <script>alert(1)</script>');
   const claims = new Claims();
@@ -32,6 +36,11 @@ describe('demo HTML report', () => {
     expect(html).toContain('leader-elected &#60;script&#62;');
     expect(html).toContain('a &#38; b');
     expect(html).not.toContain('kill <b>');
+  });
+
+  it('marks the faults, elections and refused writes within the time of a plot', () => {
+    const marks = [...page().matchAll(/<g class="mark (\w+)"/g)].map(([, kind]) => kind);
+    expect(marks).toEqual(['fault', 'election', 'refusal']);
   });
 
   it('has the verdict, every plot and the timeline', () => {

@@ -151,7 +151,7 @@ async function runRound(
 
 function residentBytes(node: ProcessNode): Promise<number> {
   return until(
-    async () => (await node.metric('highwater_resident_bytes')) ?? 0,
+    async () => (await node.metric('process_resident_memory_bytes')) ?? 0,
     (bytes) => bytes > 0,
     'the node to report its resident memory',
     readyWithinMs,

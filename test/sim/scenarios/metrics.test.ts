@@ -79,11 +79,11 @@ describe('node metrics', () => {
     await time.advance(3_000);
     await send();
     expect(await lag('records')).toBe(1);
-    expect(await lag('ms')).toBeGreaterThan(1_000);
-    expect(await lag('ms')).toBeLessThan(4_000);
+    expect(await lag('seconds')).toBeGreaterThan(1);
+    expect(await lag('seconds')).toBeLessThan(4);
     dead.start();
     await time.advance(2_000);
-    expect([await lag('records'), await lag('ms'), await lag('bytes')]).toEqual([0, 0, 0]);
+    expect([await lag('records'), await lag('seconds'), await lag('bytes')]).toEqual([0, 0, 0]);
   });
 
   /** A topic whose leader is node 2, with node 3 and 4 as followers. */
@@ -196,12 +196,13 @@ describe('node metrics', () => {
     await expect(time.complete(again, 30_000)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
     let [count, sum] = [0, 0];
     for (const node of cluster.brokers) {
-      count += (await metric(node, 'request_ms_count{method="AdminService/CreateTopic"}')) ?? 0;
-      sum += (await metric(node, 'request_ms_sum{method="AdminService/CreateTopic"}')) ?? 0;
+      count +=
+        (await metric(node, 'request_seconds_count{method="AdminService/CreateTopic"}')) ?? 0;
+      sum += (await metric(node, 'request_seconds_sum{method="AdminService/CreateTopic"}')) ?? 0;
     }
     expect(count).toBe(2);
     // Each request took a round trip to the controller.
-    expect(sum).toBeGreaterThanOrEqual(4);
+    expect(sum).toBeGreaterThanOrEqual(0.004);
   });
 });
 

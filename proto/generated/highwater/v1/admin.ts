@@ -885,12 +885,15 @@ export interface DescribeQuorumResponse {
    * empty if the controller's version does not report this. */
   readonly responsive: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
+  /** Includes everything that was committed before the call. */
+  readonly cluster?: DescribeClusterResponse | undefined;
 }
 
 export const DescribeQuorumResponse = {
   write(message: DescribeQuorumResponse, writer: Writer): Writer {
     if (message.responsive.length > 0) { writer.uint32(10).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
     if (message.unresponsive.length > 0) { writer.uint32(18).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
+    if (message.cluster !== undefined) DescribeClusterResponse.write(message.cluster, writer.uint32(26).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeQuorumResponse): readonly Uint8Array[] {
@@ -899,6 +902,7 @@ export const DescribeQuorumResponse = {
   read(reader: Reader, end: number): DescribeQuorumResponse {
     const responsive_: NodeId[] = [];
     const unresponsive_: NodeId[] = [];
+    let cluster_: DescribeClusterResponse | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -906,11 +910,12 @@ export const DescribeQuorumResponse = {
         case 8: checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); break;
         case 18: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
         case 16: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
+        case 26: cluster_ = DescribeClusterResponse.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { responsive: responsive_, unresponsive: unresponsive_ };
+    return { responsive: responsive_, unresponsive: unresponsive_, cluster: cluster_ };
   },
   decode(bytes: Uint8Array): DescribeQuorumResponse {
     return decodeMessage('DescribeQuorumResponse', bytes, (reader) => DescribeQuorumResponse.read(reader, reader.len));

@@ -4,6 +4,7 @@ import type {
   ReadEventsRequest,
   ReadEventsResponse,
 } from '../../../../proto/generated/highwater/peer/v1/control.ts';
+import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 
@@ -54,6 +55,20 @@ describe('web console event feed', () => {
     expect(requests.map(({ fromSequence }) => fromSequence)).toEqual([0, 2]);
     expect(follower.take().map(({ sequence }) => sequence)).toEqual([1, 3]);
     expect(follower.take()).toEqual([]);
+  });
+
+  it('records each loss and return of the quorum once, but not the wait at start-up', () => {
+    [true, false, true, true, false, false].forEach((isStale, second) => {
+      follower.observeQuorum(
+        active,
+        { image: emptyImage, isStale, controller: active, term },
+        second * 1_000,
+      );
+    });
+    expect(follower.take()).toMatchObject([
+      { kind: 'quorum-lost', wallMs: 2_000 },
+      { kind: 'quorum-restored', wallMs: 4_000 },
+    ]);
   });
 
   it('restarts on a new active controller without duplicating events', async () => {

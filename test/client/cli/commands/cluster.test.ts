@@ -25,18 +25,6 @@ describe('highwater cluster', () => {
     expect(unknown.err).toContain('UNKNOWN_BROKER');
   });
 
-  test('describe and voters warn about stale data when no controller is active', async () => {
-    await using cluster = await startCluster({ nodes: 2 });
-    const runDescribe = () => runJson(cluster.brokers.slice(0, 1), clusterDescribeCommand);
-    expect(await runDescribe()).toMatchObject({ code: 0, err: '' });
-    await cluster.kill(2);
-    await expect
-      .poll(async () => (await runDescribe()).err, { timeout: 10_000 })
-      .toMatch(/knows of no active controller/);
-    const voters = await runJson(cluster.brokers.slice(0, 1), clusterVotersCommand);
-    expect(voters.err).toMatch(/knows of no active controller/);
-  });
-
   test('describe suggests cluster spread when a broker has no replicas', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });

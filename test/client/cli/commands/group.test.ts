@@ -1,6 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
-import { groupResetCommand } from '../../../../client/cli/commands/group.ts';
+import {
+  groupDescribeCommand,
+  groupListCommand,
+  groupResetCommand,
+} from '../../../../client/cli/commands/group.ts';
 import { connect } from '../../../../client/connect.ts';
 import { runJson, runText } from '../../support/run-command.ts';
 
@@ -40,5 +44,28 @@ describe('highwater group reset', () => {
       from: 3,
       to: 2,
     });
+  });
+});
+
+describe('highwater group list and describe', () => {
+  test('show the total lag, and the client ID and host of each member', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers, clientId: 'invoicer' });
+    await client.admin.createTopic({ name: 'orders', partitions: 2 });
+    for (const partition of [0, 1, 1])
+      await client.producer().send({ topic: 'orders', partition, value: 'pen' });
+    await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+    expect(JSON.parse((await runJson(cluster.brokers, groupListCommand)).out)).toMatchObject({
+      group: 'billing',
+      lag: 3,
+    });
+    await using consumer = client.consumer({
+      group: 'billing',
+      topics: ['orders'],
+      from: 'earliest',
+    });
+    for await (const _ of consumer) break;
+    const { out } = await runJson(cluster.brokers, groupDescribeCommand, 'billing', '--members');
+    expect(JSON.parse(out)).toMatchObject({ client: 'invoicer', host: '127.0.0.1' });
   });
 });

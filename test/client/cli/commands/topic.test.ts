@@ -70,11 +70,13 @@ describe('highwater topic', () => {
     expect(altered.err).toContain('Did you mean "orders"?');
   });
 
-  it('describe lists each setting with its source', async () => {
+  it('describe shows offsets and sizes, and each setting with its source', async () => {
     await using real = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });
     await client.admin.createTopic({ name: 'orders', config: { 'retention.ms': 100_000 } });
+    await client.producer().send({ topic: 'orders', value: 'pen' });
     const { out } = await runJson(real.brokers, topicDescribeCommand, 'orders');
+    expect(out).toMatch(/"start":0,"watermark":1,"bytes":[1-9]/);
     const rows = out
       .trim()
       .split('\n')

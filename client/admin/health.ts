@@ -1,0 +1,115 @@
+/** Judges the health of a cluster. Only metadata that the quorum has just confirmed counts. */
+
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import type { ClientContext } from '../client-context.ts';
+import { validateOptions } from '../validation.ts';
+import type { CallLimits } from './admin-calls.ts';
+import {
+  type BrokerInfo,
+  type ClusterInfo,
+  toClusterInfo,
+  type VoterInfo,
+} from './cluster-admin.ts';
+import { ignoreUnavailable } from './statistics.ts';
+
+/** A member of the controller quorum, and whether it takes part. */
+export interface VoterHealth extends VoterInfo {
+  /** `up` if the voter responded to the active controller within the election timeout. */
+  readonly status: 'up' | 'down' | 'unknown';
+}
+
+/** The result of {@link Admin.health}. */
+export interface ClusterHealth {
+  /**
+   * - `healthy`: every voter and broker responds, and every replica is in sync.
+   * - `degraded`: a node is down, a disk is full, or replicas are out of sync.
+   * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`.
+   * - `unknown`: the controller quorum did not confirm the metadata.
+   */
+  readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
+  /** One sentence per problem. Empty if the cluster is healthy. */
+  readonly problems: readonly string[];
+  /** The voters and learners. None is marked active if the status is `unknown`. */
+  readonly voters: readonly VoterHealth[];
+  /** The cluster's description, which may be out of date if the status is `unknown`. */
+  readonly cluster: ClusterInfo;
+}
+
+/** Longer than a controller election. */
+const defaultTimeoutMs = 3_000;
+
+export async function checkHealth(
+  context: ClientContext,
+  options: CallLimits = {},
+): Promise<ClusterHealth> {
+  const { calls } = context;
+  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'limits');
+  const limits = { ...options, timeoutMs };
+  const quorum = await calls.call(adminService.describeQuorum, {}, limits).catch(ignoreUnavailable);
+  if (quorum?.cluster === undefined)
+    return unknownHealth(
+      toClusterInfo(await calls.call(adminService.describeCluster, {}, limits)),
+      timeoutMs,
+    );
+  const cluster = toClusterInfo(quorum.cluster);
+  const statuses = new Map<number, VoterHealth['status']>();
+  for (const node of quorum.responsive) statuses.set(node, 'up');
+  for (const node of quorum.unresponsive) statuses.set(node, 'down');
+  const voters = cluster.voters.map((voter) => ({
+    ...voter,
+    status: statuses.get(voter.node) ?? 'unknown',
+  }));
+  const outages = [
+    ...partitionProblems(cluster.offlinePartitions, 'without a leader'),
+    ...partitionProblems(
+      cluster.underMinIsrPartitions,
+      'below min.insync.replicas, so acks=all writes are rejected',
+    ),
+  ];
+  const brokers = await Promise.all(
+    cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
+  );
+  const problems = [
+    ...outages,
+    ...partitionProblems(cluster.underReplicatedPartitions, 'under-replicated'),
+    ...brokers.flat(),
+    ...voters.flatMap(voterProblems),
+  ];
+  if (outages.length > 0) return { status: 'unavailable', problems, voters, cluster };
+  return { status: problems.length > 0 ? 'degraded' : 'healthy', problems, voters, cluster };
+}
+
+function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
+  const nodes = cluster.voters.filter(({ isLearner }) => !isLearner).map(({ node }) => node);
+  return {
+    status: 'unknown',
+    problems: [
+      `The controller quorum did not respond within ${timeoutMs} ms. It needs ${Math.floor(nodes.length / 2) + 1} of the voters (${nodes.join(', ')}) to be up and connected.`,
+    ],
+    voters: cluster.voters.map((voter) => ({ ...voter, isActive: false, status: 'unknown' })),
+    cluster,
+  };
+}
+
+function partitionProblems(count: number, condition: string): string[] {
+  if (count === 0) return [];
+  return [`${count} ${count === 1 ? 'partition is' : 'partitions are'} ${condition}.`];
+}
+
+async function brokerProblems(
+  { calls }: ClientContext,
+  { node, state, address }: BrokerInfo,
+  limits: CallLimits,
+): Promise<string[]> {
+  if (!state.startsWith('active')) return [`Broker ${node} is ${state}.`];
+  const response = await calls
+    .call(adminService.describeCluster, {}, limits, () => address)
+    .catch(ignoreUnavailable);
+  if (response === undefined) return [`Broker ${node} does not respond at ${address}.`];
+  return response.isDiskFull ? [`Broker ${node} has a full disk and rejects writes.`] : [];
+}
+
+function voterProblems({ node, status, hasLostStorage }: VoterHealth): string[] {
+  if (hasLostStorage) return [`Voter ${node} has lost its storage. Remove it, then add it again.`];
+  return status === 'down' ? [`Voter ${node} does not respond to the active controller.`] : [];
+}

@@ -1,0 +1,99 @@
+/** `highwater cluster health`: one verdict and an exit code, for people and scripts. */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { ClusterHealth } from '../../admin/health.ts';
+import { sleep } from '../../waiting.ts';
+import { integerOption } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { pollIntervalMs } from '../progress.ts';
+
+type Verdict = Pick<ClusterHealth, 'status' | 'problems'>;
+
+const exitCodeByStatus = {
+  healthy: exitCodes.ok,
+  unknown: exitCodes.unreachable,
+  degraded: exitCodes.checkFailed,
+  unavailable: exitCodes.unavailable,
+};
+
+export const clusterHealthCommand: Command = {
+  options: [
+    { name: 'watch', description: 'Keep checking, and print every change.' },
+    { name: 'wait', description: 'Keep checking until the cluster is healthy.' },
+    {
+      name: 'wait-timeout',
+      value: 'MS',
+      description: 'How long --wait starts new checks.',
+      default: '60000',
+    },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater cluster health',
+    'highwater cluster health --wait --wait-timeout 300000',
+    'highwater cluster health --watch --json',
+  ],
+  async run(context) {
+    const report = createReporter(context);
+    // The outer loop waits for a cluster that is not up yet. A connected client reconnects itself.
+    return repeat(context, report, () =>
+      withClient(context, ({ admin }) =>
+        repeat(context, report, async () => report(await admin.health({ signal: context.signal }))),
+      ),
+    );
+  },
+};
+
+/** Prints a verdict if it is new. Returns the exit code, or undefined to check again. */
+type Reporter = (verdict: Verdict) => number | undefined;
+
+function createReporter(context: CommandContext): Reporter {
+  const { output } = context;
+  const [isWatching, isWaiting] = [context.has('watch'), context.has('wait')];
+  if (isWatching && isWaiting) throw new UsageError('--watch cannot be combined with --wait');
+  if (context.has('wait-timeout') && !isWaiting)
+    throw new UsageError('--wait-timeout requires --wait');
+  const clock = commandClock(context);
+  const waitMs = isWaiting ? (integerOption(context, 'wait-timeout', 0) ?? 0) : 0;
+  const deadlineMs = clock.now() + waitMs;
+  let previous = '';
+  return ({ status, problems }) => {
+    const isFinal = !isWatching && (status === 'healthy' || clock.now() >= deadlineMs);
+    const headline =
+      status === 'unknown' ? 'The health of the cluster is unknown.' : `The cluster is ${status}.`;
+    const text = [headline, ...problems].join('\n  ');
+    if (text === previous && !isFinal) return undefined;
+    previous = text;
+    const time = new Date(clock.wall()).toISOString();
+    if (isWaiting && !isFinal) output.note(`Waiting: ${problems.join(' ')}`);
+    else if (output.isJson) output.value({ time, status, problems });
+    else output.print(isWatching ? `${time}  ${text}` : text);
+    return isFinal ? exitCodeByStatus[status] : undefined;
+  };
+}
+
+/** Runs `check` until it yields an exit code. A cluster that cannot be reached is `unknown`. */
+async function repeat(
+  context: CommandContext,
+  report: Reporter,
+  check: () => Promise<number | undefined>,
+): Promise<number> {
+  for (;;) {
+    const code = await check().catch((caught: unknown) => {
+      if (!(caught instanceof HighwaterError) || !caught.retriable) throw caught;
+      return report({
+        status: 'unknown',
+        problems: [`No broker reported: ${caught.message} [${caught.code}].`],
+      });
+    });
+    if (code !== undefined) return code;
+    await sleep(commandClock(context), pollIntervalMs, context.signal);
+  }
+}

@@ -1,0 +1,102 @@
+# The alerts of ../grafana/alerts.json as Prometheus rules. List this file under `rule_files`.
+groups:
+  - name: highwater
+    rules:
+      - alert: HighwaterOfflinePartitions
+        expr: max(highwater_partitions_offline) > 0 or absent(highwater_partitions_offline)
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some partitions have no leader. Run highwater topic describe to see which replicas they are waiting for."
+      - alert: HighwaterPartitionsBelowMinInsyncReplicas
+        expr: sum(highwater_partitions_under_min_isr) > 0 or absent(highwater_partitions_under_min_isr)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "acks=all writes to these partitions are rejected until a replica rejoins the ISR."
+      - alert: HighwaterNoActiveController
+        expr: sum(highwater_active_controller) < 1 or absent(highwater_active_controller)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Metadata cannot change and failed leaders cannot be replaced. acks=all writes continue until another failure."
+      - alert: HighwaterDiskFull
+        expr: max(highwater_disk_full) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The node is rejecting writes. Add disk space, or lower the retention of a large topic."
+      - alert: HighwaterNodeCannotReachTheControllerQuorum
+        expr: min(highwater_in_touch_with_controllers) < 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Reads and acks=all writes continue, but the node gets no metadata updates and its partition gauges are stale."
+      - alert: HighwaterNodeNotReady
+        expr: min(highwater_ready or on (job, instance) 0 * up and on (job, instance) max_over_time(highwater_ready[7d])) < 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node is down, starting or not ready. Check its /readyz and its log."
+      - alert: HighwaterUnderReplicatedPartitions
+        expr: sum(highwater_partitions_under_replicated) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some partitions have reduced redundancy. Check for a broker that is down or slow."
+      - alert: HighwaterSemiSyncIsDegraded
+        expr: sum(highwater_partitions_semi_sync_degraded) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "acks=semi-sync writes are being acknowledged by the leader alone, and may be lost if it crashes."
+      - alert: HighwaterUnresponsiveController
+        expr: max(highwater_voters_silent) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A voter is down or has lost its storage, so the quorum tolerates one failure fewer. Run highwater cluster voters."
+      - alert: HighwaterHighFollowerLag
+        expr: max(highwater_follower_lag_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A follower has not been caught up for more than a minute."
+      - alert: HighwaterNodeOverloaded
+        expr: max(highwater_event_loop_delay_p99_seconds) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "High event-loop delay is slowing heartbeats and acknowledgements."
+      - alert: HighwaterCertificateExpiresWithinAWeek
+        expr: min(highwater_certificate_expires_seconds) - time() < 604800
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replace the certificate files before nodes and clients start rejecting them. Nodes reload them every minute."
+      - alert: HighwaterConsumerGroupLagging
+        expr: max by (group, topic) (highwater_group_lag_seconds) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A consumer group is more than five minutes behind. Run highwater group describe."
+      - alert: HighwaterDiskFillingUp
+        expr: predict_linear(highwater_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "At the current rate, the log disk is full within four hours. See highwater_topic_size_bytes for the largest topics."
