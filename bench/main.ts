@@ -18,6 +18,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   produce: async () => (await import('./produce/bench.ts')).produceBench,
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
   transport: async () => (await import('./transport/bench.ts')).transportBench,
+  typed: async () => (await import('./typed/bench.ts')).typedBench,
   'wide-failover': async () => (await import('./wide-failover/bench.ts')).wideFailoverBench,
 };
 

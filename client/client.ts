@@ -24,6 +24,7 @@ import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
+import { type RecordOf, Topic } from './typed/topic.ts';
 import { formatValue, isHostPort } from './validation.ts';
 import { abortError } from './waiting.ts';
 
@@ -166,17 +167,18 @@ export class Client implements AsyncDisposable {
   /** Creates a producer, which shares this client's connections. */
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen();
-    return this.#track((onClosed) => new Producer(this.#context, options, onClosed));
+    const { tracing } = this.#context.runtime;
+    return this.#track((onClosed) => new Producer(this.#context, options, onClosed, tracing));
   }
 
   /** Creates a consumer, which starts joining its group immediately. */
-  consumer(options: ConsumerOptions): Consumer {
+  consumer<T extends string | Topic = string>(options: ConsumerOptions<T>): Consumer<RecordOf<T>> {
     this.#checkOpen();
     return this.#track((onClosed) => new Consumer(this.#context, options, onClosed));
   }
 
   /** Creates a reader, which reads a topic without a consumer group. */
-  reader(options: ReaderOptions): Reader {
+  reader<T extends string | Topic = string>(options: ReaderOptions<T>): Reader<RecordOf<T>> {
     this.#checkOpen();
     return this.#track((onClosed) => new Reader(this.#context, options, onClosed));
   }

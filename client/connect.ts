@@ -15,7 +15,13 @@ import { ClientLog } from './client-log.ts';
 import { explainExpiry } from './connect-errors.ts';
 import type { ClientRuntime } from './connection/connection-pool.ts';
 import { observeConnector } from './connection/observed-connector.ts';
-import { invalidRequest, rejectUnknownOptions, validateOptions } from './validation.ts';
+import { loadTracing, type Tracing } from './tracing.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateOptions,
+} from './validation.ts';
 
 /** Options for {@link connect}. */
 export interface ConnectOptions extends ClientOptions {
@@ -26,6 +32,11 @@ export interface ConnectOptions extends ClientOptions {
    * @defaultValue plaintext
    */
   readonly tls?: ClientTls | (() => ClientTls);
+  /**
+   * Whether to create spans and add trace headers, if an OpenTelemetry SDK has been started.
+   * @defaultValue true
+   */
+  readonly tracing?: boolean;
 }
 
 const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
@@ -36,6 +47,7 @@ const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   logger: true,
   signal: true,
   tls: true,
+  tracing: true,
 };
 const tlsOptionNames: Readonly<Record<keyof ClientTls, true>> = {
   authority: true,
@@ -67,12 +79,28 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const runtime = {
     clock: nodeClock,
     random: nodeRandom,
+    tracing: await selectTracing(options, log),
     hasCertificate,
     warn,
   };
   return openClient(
     { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector, log) : connector },
     options,
+  );
+}
+
+async function selectTracing(
+  { tracing = true, clientId }: ConnectOptions,
+  log: ClientLog,
+): Promise<Tracing | undefined> {
+  if (typeof tracing !== 'boolean')
+    throw invalidRequest(`tracing ${formatValue(tracing)}: expected true or false`);
+  if (!tracing) return undefined;
+  return loadTracing(clientId, (error) =>
+    log.warn(
+      'HIGHWATER_TRACING_UNAVAILABLE',
+      `Tracing is off. Install @opentelemetry/api, or set tracing to false: ${String(error)}`,
+    ),
   );
 }
 

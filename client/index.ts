@@ -108,3 +108,21 @@ export type {
   ConsumerPartitionStats,
   ConsumerStats,
 } from './stats.ts';
+export {
+  type Codec,
+  codecs,
+  type Format,
+  type InputOf,
+  type OutputOf,
+  type Schema,
+  type SchemaOptions,
+} from './typed/codecs.ts';
+export type { InvalidRecordListener } from './typed/record-decoder.ts';
+export {
+  defineTopic,
+  type RecordFor,
+  type RecordOf,
+  type Topic,
+  type TopicDefinition,
+  type TypedRecord,
+} from './typed/topic.ts';

@@ -23,6 +23,7 @@ import type {
   StreamMethod,
   UnaryMethod,
 } from '../../proto/runtime/rpc.ts';
+import type { Tracing } from '../tracing.ts';
 import { defaultProbeTimeoutMs, probeBroker } from './liveness.ts';
 
 /** The client's access to the outside world. The simulator supplies its own. */
@@ -30,6 +31,8 @@ export interface ClientRuntime {
   readonly clock: Clock;
   readonly random: Random;
   readonly connector: RpcConnector;
+  /** Set if the application uses OpenTelemetry. */
+  readonly tracing?: Tracing | undefined;
   /** Whether the connector presents a client certificate. */
   readonly hasCertificate?: boolean;
   /** Reports problems that no request fails with. */

@@ -1,27 +1,35 @@
 /** Consumer options and events, with the options' defaults and validation. */
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { preview } from '../typed/codecs.ts';
+import type { InvalidRecordListener } from '../typed/record-decoder.ts';
+import { Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
   rejectUnknownOptions,
   validateChoice,
   validateOptions,
-  validateStrings,
 } from '../validation.ts';
 
 /**
  * Options for {@link Client.consumer}. Set `topics`, `topicPattern` or both. Durations are in
  * milliseconds.
  */
-export interface ConsumerOptions {
+export interface ConsumerOptions<T extends string | Topic = string> {
   /** The consumer group. Its members share the partitions of the subscribed topics. */
   readonly group: string;
   /**
-   * Topics to subscribe to. A topic that does not exist yet is picked up when it is created.
+   * Names or definitions of the topics to subscribe to. A topic that does not exist yet is picked up
+   * when it is created.
    * @defaultValue []
    */
-  readonly topics?: readonly string[];
+  readonly topics?: readonly T[];
+  /**
+   * Receives each record that does not match its topic definition, which is then skipped.
+   * @defaultValue the record fails with `SCHEMA_MISMATCH`
+   */
+  readonly onInvalid?: InvalidRecordListener;
   /**
    * Subscribes to every topic whose whole name matches this regular expression. The coordinator
    * evaluates it.
@@ -142,16 +150,16 @@ export type ConsumerEvent =
 
 /** The options with defaults applied. */
 export interface ConsumerSettings
-  extends Required<Omit<ConsumerOptions, 'signal' | 'rack' | 'onEvent'>> {
+  extends Required<Omit<ConsumerOptions, 'signal' | 'rack' | 'onEvent' | 'onInvalid'>> {
   readonly rack: string | undefined;
   readonly signal: AbortSignal | undefined;
   readonly onEvent: (event: ConsumerEvent) => unknown;
 }
 
 /** Validates the options and applies the defaults. */
-export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
+export function consumerSettings(options: ConsumerOptions<string | Topic>): ConsumerSettings {
   const { group, topicPattern = '' } = validateOptions(options, 'consumer');
-  const topics = validateStrings(options.topics ?? [], 'topics');
+  const topics = subscribedNames(options);
   if (typeof topicPattern !== 'string')
     throw invalidRequest(
       `topicPattern ${formatValue(topicPattern)}: expected a regular expression as a string`,
@@ -188,8 +196,25 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     onEvent: options.onEvent ?? (() => undefined),
     signal: options.signal,
   };
-  rejectUnknownOptions(options, settings, 'consumer');
+  rejectUnknownOptions(options, { ...settings, onInvalid: true }, 'consumer');
   return settings;
+}
+
+function subscribedNames({
+  topics,
+  topicPattern = '',
+}: ConsumerOptions<string | Topic>): readonly string[] {
+  const given = topics ?? [];
+  const names = Array.isArray(given) ? given.map(topicNameOf) : undefined;
+  if (names === undefined || names.some((name) => typeof name !== 'string')) {
+    const text = typeof given === 'object' ? preview(given) : formatValue(given);
+    throw invalidRequest(`topics ${text}: expected a list of strings or results of defineTopic`);
+  }
+  if (topicPattern !== '' && given.some((topic) => typeof topic !== 'string'))
+    throw invalidRequest(
+      `topicPattern ${formatValue(topicPattern)} matches untyped topics, so it cannot be combined with topic definitions; use topic.decode(record)`,
+    );
+  return names;
 }
 
 function positive(value: number | undefined, fallback: number, label: string): number {

@@ -6,6 +6,8 @@ import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { ConsumerStats } from '../stats.ts';
+import { RecordDecoder } from '../typed/record-decoder.ts';
+import { Topic, TypedRecord } from '../typed/topic.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
 import { abortError, sleep } from '../waiting.ts';
 import { ConsumerIterators } from './consumer-iterators.ts';
@@ -22,12 +24,13 @@ import type { Delivery } from './record-source.ts';
  * which can handle keys concurrently and commits automatically. Delivery is at least once.
  * Heartbeats are independent of the handler, so a slow handler does not cause a rebalance.
  */
-export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
+export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisposable {
   readonly #context: ClientContext;
   readonly #pipeline: ConsumerPipeline;
   readonly #onClosed: () => void;
   readonly #signal: AbortSignal | undefined;
   readonly #iterators: ConsumerIterators;
+  readonly #decoder: RecordDecoder<Item>;
   #run: Run | undefined;
   /**
    * Records still in the handlers of a failed run. They are redelivered, so must not be committed.
@@ -36,8 +39,13 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #closing: Promise<void> | undefined;
 
   /** @internal */
-  constructor(context: ClientContext, options: ConsumerOptions, onClosed: () => void) {
+  constructor(
+    context: ClientContext,
+    options: ConsumerOptions<string | Topic>,
+    onClosed: () => void,
+  ) {
     const settings = consumerSettings(options);
+    this.#decoder = new RecordDecoder(options.topics ?? [], options.onInvalid);
     this.#context = context;
     this.#onClosed = onClosed;
     this.#signal = settings.signal;
@@ -86,8 +94,13 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * Iterates the records. Requesting the next record marks the previous one as handled. Leaving the
    * loop does not, so the next loop receives that record again. Only one loop or run can be active.
    */
-  [Symbol.asyncIterator](): AsyncIterator<ReadRecord> {
-    return this.#iterators.records();
+  [Symbol.asyncIterator](): AsyncIterator<Item> {
+    const records = this.#iterators.records();
+    const traced = this.#context.runtime.tracing?.processLoop(
+      this.#pipeline.settings.group,
+      records,
+    );
+    return this.#decoder.wrapIterator(traced ?? records);
   }
 
   /** Iterates whole batches, under the same rules as iterating records. */
@@ -100,12 +113,12 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * consumer is closed.
    * @throws The handler's error, unless the record went to a dead-letter topic.
    */
-  async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
+  async run(handler: RecordHandler<Item>, options: RunOptions = {}): Promise<void> {
     const owner = {};
     const error = this.#iterators.claim(owner);
     if (error !== undefined) throw error;
     try {
-      this.#run = runHandlers(this.#context, this.#pipeline, handler, options);
+      this.#run = runHandlers(this.#context, this.#pipeline, this.#wrap(handler), options);
       await this.#run.ended;
     } finally {
       for (const record of this.#run?.inHandler() ?? []) this.#orphanedRecords.add(record);
@@ -125,7 +138,8 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * @throws `STALE_GENERATION` if the partition now belongs to another member, which will receive
    * the record again, or if a loop received the record before a seek.
    */
-  async commit(handled?: ReadRecord | ReadBatch): Promise<void> {
+  async commit(delivered?: ReadRecord | TypedRecord | ReadBatch): Promise<void> {
+    const handled = delivered instanceof TypedRecord ? delivered.raw : delivered;
     const { assignments, committer } = this.#pipeline;
     if (handled === undefined) return this.#pipeline.commitAll();
     if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
@@ -208,6 +222,16 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
   /** Calls {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  /** Adds decoding and tracing. An invalid handler is left for `runHandlers` to reject. */
+  #wrap(handler: RecordHandler<Item>): RecordHandler {
+    if (typeof handler !== 'function') return handler;
+    const decoding = this.#decoder.wrapHandler(handler);
+    const { tracing } = this.#context.runtime;
+    if (tracing === undefined) return decoding;
+    const { group } = this.#pipeline.settings;
+    return (record, signal) => tracing.process(group, record, () => decoding(record, signal));
   }
 
   #redeliver({ owned, tracker, offset, first }: Delivery<ReadRecord | ReadBatch>): void {

@@ -31,7 +31,10 @@ import type { Delivery } from './record-source.ts';
  * resolves. `close` waits for running handlers, and aborts `signal` only after `closeTimeoutMs`; to
  * stop sooner, watch your own shutdown signal.
  */
-export type RecordHandler = (record: ReadRecord, signal: AbortSignal) => Promise<void> | void;
+export type RecordHandler<Item = ReadRecord> = (
+  record: Item,
+  signal: AbortSignal,
+) => Promise<void> | void;
 
 /** Options for {@link Consumer.run}. */
 export interface RunOptions {

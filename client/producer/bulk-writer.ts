@@ -2,6 +2,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TimeSlice, yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { encodeRecord, type RecordFor, Topic } from '../typed/topic.ts';
 import type { GroupWaiter } from './batch-waiters.ts';
 import { estimateRecordBytes, type ProducerRecord } from './producer-record.ts';
 import type { BatchReceipt } from './receipt.ts';
@@ -80,10 +81,11 @@ export class BulkWriter implements AsyncDisposable {
    * undefined otherwise.
    * @throws If the record is invalid or an earlier record has failed.
    */
-  write(record: ProducerRecord): Promise<void> | undefined {
+  write<T extends string | Topic = string>(record: RecordFor<T>): Promise<void> | undefined {
     if (this.#error !== undefined) throw this.#failure(this.#error);
-    const backpressure = this.#host.append(record, this.#acks, this.#group);
-    this.#slice.spend(1, estimateRecordBytes(record));
+    const encoded = encodeRecord(record);
+    const backpressure = this.#host.append(encoded, this.#acks, this.#group);
+    this.#slice.spend(1, estimateRecordBytes(encoded));
     if (backpressure !== undefined || !this.#slice.isExhausted) return backpressure;
     this.#slice.reset();
     return yieldToEventLoop(this.#host.clock);

@@ -113,7 +113,8 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
       `record: expected an object with a topic and a value, not ${String(record)}`,
     );
   const { topic, key, value, headers, timestamp } = record;
-  if (typeof topic !== 'string') return invalidRequest('record.topic: expected a topic name');
+  if (typeof topic !== 'string')
+    return invalidRequest('record.topic: expected a topic name or a result of defineTopic');
   if (value === undefined) {
     const error = findUnknownOption(record, recordNames, 'record');
     if (error !== undefined) return error;
@@ -140,7 +141,7 @@ function findHeadersError(headers: RecordHeaders): HighwaterError | undefined {
   return undefined;
 }
 
-function headerPairs(headers: RecordHeaders): readonly HeaderPair[] {
+export function headerPairs(headers: RecordHeaders): readonly HeaderPair[] {
   return isHeaderList(headers) ? headers.map(headerPair) : Object.entries(headers);
 }
 

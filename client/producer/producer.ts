@@ -5,6 +5,8 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
+import type { Tracing } from '../tracing.ts';
+import { encodeRecord, type RecordFor, Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
 import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
 import {
@@ -57,17 +59,24 @@ export class Producer implements AsyncDisposable {
   readonly #producerIds: ProducerIdManager;
   readonly #stopWatching: () => void;
   readonly #onClosed: () => void;
+  readonly #tracing: Tracing | undefined;
   /** Set once the producer accepts no more records. */
   #closeReason: HighwaterError | undefined;
   #closing: Promise<void> | undefined;
 
   /** @internal */
-  constructor(context: ClientContext, options: ProducerOptions, onClosed: () => void) {
+  constructor(
+    context: ClientContext,
+    options: ProducerOptions,
+    onClosed: () => void,
+    tracing?: Tracing,
+  ) {
     const { runtime, metadata } = context;
     const settings = producerSettings(options);
     this.#context = context;
     this.#settings = settings;
     this.#onClosed = onClosed;
+    this.#tracing = tracing;
     this.#producerIds = new ProducerIdManager(context);
     this.#sender = new Sender(context, settings, {
       expireBacklog: (nowMs) => this.#accumulator.expireBacklog(nowMs),
@@ -100,7 +109,20 @@ export class Producer implements AsyncDisposable {
    * Sends one record, and resolves when it is acknowledged at the requested level.
    * @throws A {@link HighwaterError} whose `outcome` says whether the record may have been written.
    */
-  send(record: ProducerRecord, options?: SendOptions): Promise<Receipt> {
+  send<T extends string | Topic = string>(
+    record: RecordFor<T>,
+    options?: SendOptions,
+  ): Promise<Receipt> {
+    try {
+      const encoded = encodeRecord(record);
+      if (this.#tracing === undefined) return this.#send(encoded, options);
+      return this.#tracing.send(encoded, (traced) => this.#send(traced, options));
+    } catch (caught) {
+      return Promise.reject(HighwaterError.from(caught));
+    }
+  }
+
+  #send(record: ProducerRecord, options: SendOptions | undefined): Promise<Receipt> {
     const signal = options?.signal;
     const deferred = deferReceipt();
     let started: StartedWork | undefined;
@@ -137,14 +159,21 @@ export class Producer implements AsyncDisposable {
   /**
    * Sends many records with one promise, which rejects if any of them fails. A large list is
    * processed over several event-loop ticks, and later sends do not overtake it. Do not modify the
-   * records or their buffers until the promise settles.
+   * records or their buffers until the promise settles. Typed records are all encoded first, so one
+   * that does not match its schema fails the call before anything is sent.
    */
-  async sendBatch(
-    records: readonly ProducerRecord[],
+  async sendBatch<Topics extends readonly (string | Topic)[] | [] = string[]>(
+    records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
     options: SendBatchOptions = {},
   ): Promise<SentBatch> {
-    const acks = resolveAcks(options, this.#settings.acks, 'sendBatch');
     validateList(records, 'sendBatch');
+    const encoded = records.map(encodeRecord);
+    if (this.#tracing === undefined) return this.#sendBatch(encoded, options);
+    return this.#tracing.sendBatch(encoded, (traced) => this.#sendBatch(traced, options));
+  }
+
+  #sendBatch(records: readonly ProducerRecord[], options: SendBatchOptions): Promise<SentBatch> {
+    const acks = resolveAcks(options, this.#settings.acks, 'sendBatch');
     const group = new SendBatchWaiter(records.length);
     const { signal, expectedOffset } = options;
     const expected = expectedOffset === undefined ? undefined : validateOffset(expectedOffset);
@@ -163,7 +192,7 @@ export class Producer implements AsyncDisposable {
       group.onFailed(this.#closeReason, records.length);
     } else {
       this.#accumulator.appendAll({
-        records: [...records],
+        records,
         acks,
         atomic: isAtomic ? { expectedOffset: expected } : undefined,
         validate: (record) =>
@@ -186,7 +215,8 @@ export class Producer implements AsyncDisposable {
     return new BulkWriter(
       {
         clock: this.#context.runtime.clock,
-        append: (record, acks, group) => this.#appendForGroup(record, acks, group),
+        append: (record, acks, group) =>
+          this.#appendForGroup(this.#tracing?.propagate(record) ?? record, acks, group),
         flush: () => this.flush(),
       },
       resolveAcks(options, this.#settings.acks, 'writer'),

@@ -1,6 +1,7 @@
 /**
  * Records and batches as they are read. Keys, values and headers are views of the batch's memory.
  */
+import { isUtf8 } from 'node:buffer';
 import { inspect } from 'node:util';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
@@ -14,6 +15,7 @@ import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { attributeBits } from '../../proto/records/batch-layout.ts';
 import { openBatch } from '../../proto/records/open-batch.ts';
 import { RecordCursor, type RecordHeader } from '../../proto/records/record-cursor.ts';
+import { preview } from '../typed/codecs.ts';
 
 /**
  * A record from a reader or consumer. Its key, value and headers share the memory of the fetched
@@ -67,24 +69,57 @@ export class ReadRecord {
     return this.value?.toString() ?? '';
   }
 
+  /**
+   * The value parsed as JSON; null if there is none.
+   * @throws `SCHEMA_MISMATCH` if the value is not JSON.
+   */
+  json(): unknown {
+    try {
+      return this.value === null ? null : JSON.parse(this.text());
+    } catch (cause) {
+      const { topic, partition, offset } = this;
+      throw new HighwaterError(
+        'SCHEMA_MISMATCH',
+        `invalid value at offset ${offset} of ${topic}/${partition}: expected JSON, not ${preview(this.text())}`,
+        { cause, facts: { topic, partition, offset: String(offset), part: 'value' } },
+      );
+    }
+  }
+
   /** The value of the first header with this name, or undefined if there is none. */
   header(name: string): Buffer | null | undefined {
     return this.headers.find((header) => header.key === name)?.value;
   }
 
-  /** Returns the record's fields, with the offset as a string because JSON has no bigint. */
+  /**
+   * Returns the record's fields. The offset becomes a string, and bytes become text, or `{ base64 }`
+   * if they are not UTF-8.
+   */
   toJSON(): Record<string, unknown> {
-    return { ...this.#fields(), offset: this.offset.toString() };
+    const fields = this.#fields((bytes) => ({ base64: bytes.toString('base64') }));
+    return { ...fields, offset: this.offset.toString() };
   }
 
   /** Returns the fields that `console.log` shows. */
   [inspect.custom](): Record<string, unknown> {
-    return this.#fields();
+    return this.#fields((bytes) => bytes);
   }
 
-  #fields(): Record<string, unknown> {
-    const { topic, partition, offset, leaderEpoch: epoch, timestamp, key, value, headers } = this;
-    return { topic, partition, offset, leaderEpoch: epoch, timestamp, key, value, headers };
+  #fields(showBinary: (bytes: Buffer) => unknown): Record<string, unknown> {
+    const show = (bytes: Buffer | null): unknown =>
+      bytes && (isUtf8(bytes) ? bytes.toString() : showBinary(bytes));
+    const { topic, partition, offset, leaderEpoch: epoch, timestamp } = this;
+    const headers = this.headers.map(({ key, value }) => ({ key, value: show(value) }));
+    return {
+      topic,
+      partition,
+      offset,
+      leaderEpoch: epoch,
+      timestamp,
+      key: show(this.key),
+      value: show(this.value),
+      headers,
+    };
   }
 }
 

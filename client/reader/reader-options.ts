@@ -1,6 +1,9 @@
 /** Reader options, with their defaults and validation. */
 
 import { type Session, validateSession } from '../session.ts';
+import { preview } from '../typed/codecs.ts';
+import type { InvalidRecordListener } from '../typed/record-decoder.ts';
+import { Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
@@ -40,9 +43,14 @@ export type ReadEnd =
     };
 
 /** Options for {@link Client.reader}. */
-export interface ReaderOptions {
-  /** The topic to read. */
-  readonly topic: string;
+export interface ReaderOptions<T extends string | Topic = string> {
+  /** The name or definition of the topic to read. */
+  readonly topic: T;
+  /**
+   * Receives each record that does not match the topic definition, which is then skipped.
+   * @defaultValue the loop throws `SCHEMA_MISMATCH`
+   */
+  readonly onInvalid?: InvalidRecordListener;
   /**
    * The only partition to read.
    * @defaultValue all partitions, including those added during an unbounded read
@@ -119,6 +127,7 @@ const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
   prefetchBytesMax: true,
   session: true,
   signal: true,
+  onInvalid: true,
 };
 
 /** The options that have defaults, with those applied. */
@@ -134,10 +143,13 @@ const levels = ['any', 'session', 'leader', 'linearizable'] as const;
 const outOfRangePolicies = ['fail', 'earliest', 'latest'] as const;
 
 /** Validates the options and applies the defaults. */
-export function readerSettings(options: ReaderOptions): ReaderSettings {
+export function readerSettings(options: ReaderOptions<string | Topic>): ReaderSettings {
   const { topic, from, to, readFrom = 'leader' } = validateOptions(options, 'reader');
   rejectUnknownOptions(options, optionNames, 'reader');
-  if (typeof topic !== 'string') throw invalidRequest('reader: topic must be a topic name');
+  if (typeof topicNameOf(topic) !== 'string')
+    throw invalidRequest(
+      `reader: topic must be a topic name or a result of defineTopic, not ${preview(topic)}`,
+    );
   validateSession(options.session);
   validatePosition(from, ['earliest', 'latest'], 'from');
   validatePosition(to, ['latest'], 'to');

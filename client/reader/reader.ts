@@ -12,6 +12,8 @@ import type { ClientContext } from '../client-context.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { awaitTopic, topicLookupTimeoutMs } from '../metadata/topic-lookup.ts';
 import type { Session } from '../session.ts';
+import { RecordDecoder } from '../typed/record-decoder.ts';
+import { Topic, topicNameOf } from '../typed/topic.ts';
 import { invalidRequest } from '../validation.ts';
 import { abortError, interruptible, sleep } from '../waiting.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
@@ -49,9 +51,10 @@ const unresolvedPosition: ReadPosition = { offset: offset(0), epoch: undefined }
  *   console.log(record.offset, record.text());
  * }
  */
-export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
+export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisposable {
   readonly #context: ClientContext;
   readonly #options: ReaderOptions;
+  readonly #decoder: RecordDecoder<Item>;
   readonly #readFrom: ReadFrom;
   readonly #session: Session;
   readonly #fetcher: Fetcher;
@@ -71,10 +74,15 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #isClosed = false;
 
   /** @internal */
-  constructor(context: ClientContext, options: ReaderOptions, onClosed: () => void) {
+  constructor(
+    context: ClientContext,
+    options: ReaderOptions<string | Topic>,
+    onClosed: () => void,
+  ) {
     const { readFrom, level, onOutOfRange, prefetchBytesMax } = readerSettings(options);
     this.#context = context;
-    this.#options = options;
+    this.#options = { ...options, topic: topicNameOf(options.topic) };
+    this.#decoder = new RecordDecoder([options.topic], options.onInvalid);
     this.#readFrom = readFrom;
     this.#onClosed = onClosed;
     this.#session = options.session ?? context.session;
@@ -125,9 +133,11 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   }
 
   /** Iterates the records, in order within each partition. Leaving the loop closes the reader. */
-  [Symbol.asyncIterator](): AsyncIterator<ReadRecord> {
+  [Symbol.asyncIterator](): AsyncIterator<Item> {
     const batches = this.batches()[Symbol.asyncIterator]();
-    return new RecordIterator(batches, this.#guard, () => this.#stop.signal.aborted);
+    return this.#decoder.wrapIterator(
+      new RecordIterator(batches, this.#guard, () => this.#stop.signal.aborted),
+    );
   }
 
   /** Iterates whole batches, for bulk processing. Leaving the loop closes the reader. */

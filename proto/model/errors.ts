@@ -104,6 +104,10 @@ export const errorTable = {
     'INVALID_ARGUMENT',
     'The record batch violates a rule of the record format.',
   ),
+  SCHEMA_MISMATCH: permanent(
+    'INVALID_ARGUMENT',
+    'A key or value does not match the schema or codec that the client applies.',
+  ),
   INVALID_TIMESTAMP: permanent(
     'INVALID_ARGUMENT',
     'A record timestamp is invalid or more than an hour in the future.',

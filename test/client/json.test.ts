@@ -4,6 +4,7 @@ import type { Client } from '../../client/client.ts';
 import type { ReadRecord } from '../../client/reader/read-record.ts';
 import type { Reader } from '../../client/reader/reader.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
+import { readAll } from './support/records.ts';
 
 let cluster: FakeCluster;
 
@@ -29,6 +30,21 @@ describe('serializing client results', () => {
     const record = await cluster.run(firstRecord(hw.reader({ topic: 'orders' })));
     expect(inspect(record)).toMatch(/offset: 0n/);
     expect(JSON.parse(JSON.stringify(record))).toMatchObject({ topic: 'orders', offset: '0' });
+  });
+
+  it('shows the bytes of a record as text where possible, and parses JSON values', async () => {
+    const hw = await connected();
+    await cluster.run(
+      hw.producer().sendBatch([
+        { topic: 'orders', key: Buffer.of(0xff), value: '[1]', headers: { source: 'web' } },
+        { topic: 'orders', value: 'oops' },
+      ]),
+    );
+    const [valid, invalid] = await cluster.run(readAll(hw, { topic: 'orders', to: 'latest' }));
+    expect(inspect(valid)).toMatch(/<Buffer ff>.*value: '\[1]'.*'web'/s);
+    expect(valid?.toJSON()).toMatchObject({ key: { base64: '/w==' }, value: '[1]' });
+    expect(valid?.json()).toEqual([1]);
+    expect(() => invalid?.json()).toThrow("offset 1 of orders/0: expected JSON, not 'oops'");
   });
 
   it('writes the offsets of sendBatch, barrier and reset results as JSON strings', async () => {

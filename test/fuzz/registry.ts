@@ -19,5 +19,6 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
   'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
+  'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
   settings: async () => (await import('./targets/settings.ts')).settingsTarget,
 };

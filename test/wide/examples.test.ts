@@ -7,6 +7,16 @@ const folder = fileURLToPath(new URL('../../docs/examples/', import.meta.url));
 
 it.each([
   ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
+  ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
+  ['integrations/nestjs.ts', ['billed ann for 2 pen']],
+  [
+    'integrations/protobuf-and-avro.ts',
+    [
+      'protobuf 0000000003000a0370656e1002: 2 pen',
+      'avro 00000000010670656e: 1 pen',
+      'avro 00000000020670656e04: 2 pen',
+    ],
+  ],
   [
     'quick-start.ts',
     ['written at offset 0, in sync: 3 replicas', 'read customer-7: {"item":"book","count":2}'],
@@ -42,6 +52,12 @@ it.each([
   const { code, out, err } = await run(['--import', 'tsx', program]);
   expect(err).toBe('');
   expect(out.trimEnd().split('\n')).toEqual(lines);
+  expect(code).toBe(0);
+});
+
+it('the examples and integrations type-check', async () => {
+  const { code, out } = await run(['../../node_modules/.bin/tsc', '-p', '.']);
+  expect(out).toBe('');
   expect(code).toBe(0);
 });
 

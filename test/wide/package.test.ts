@@ -20,7 +20,24 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'highwater-package-'));
+/** Has no node_modules above it, so that a bundle must stand alone. */
+const deployed = mkdtempSync(join(tmpdir(), 'highwater-bundle-'));
 let dev: ChildProcess | undefined;
+let brokers: string;
+
+/** Writes and reads a typed record. Arguments: the brokers, a new topic and the compression. */
+const roundTrip = `(async ([brokers, name, compression]) => {
+  const hw = await connect({ brokers: brokers.split(',') });
+  const topic = defineTopic({ name, value: codecs.json() });
+  await hw.admin.createTopic({ name, partitions: 1 });
+  await hw.producer({ compression }).send({ topic, value: { items: Array(500).fill('pen') } });
+  for await (const { value } of hw.reader({ topic, to: 'latest' })) console.log(value.items.length);
+  await hw.close();
+})(process.argv.slice(2));`;
+const programs = {
+  'service.mjs': `import { codecs, connect, defineTopic } from 'highwater'; ${roundTrip}`,
+  'service.cjs': `const { codecs, connect, defineTopic } = require('highwater'); ${roundTrip}`,
+};
 
 beforeAll(async () => {
   const packed = await run('npm', ['pack', '--silent', '--pack-destination', folder], root);
@@ -30,6 +47,8 @@ beforeAll(async () => {
   const quietly = ['--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
   const installed = await run('npm', ['install', ...quietly, `./${archive}`]);
   expect(installed.code, installed.err).toBe(0);
+  for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, name), text);
+  brokers = await startDev();
 }, 240_000);
 
 afterAll(async () => {
@@ -39,12 +58,11 @@ afterAll(async () => {
     if (dev.pid !== undefined) process.kill(-dev.pid, 'SIGTERM');
     await ended;
   }
-  rmSync(folder, { recursive: true, force: true });
+  for (const path of [folder, deployed]) rmSync(path, { recursive: true, force: true });
 });
 
 describe('the installed package', () => {
   it('starts a cluster with `npx highwater dev`, produces and consumes', async () => {
-    const brokers = await startDev();
     const at = ['--brokers', brokers];
     const created = await npx(['topic', 'create', 'orders', '--partitions', '3', ...at]);
     expect(created.code, created.err).toBe(0);
@@ -93,7 +111,7 @@ describe('the installed package', () => {
     async (moduleResolution) => {
       cpSync(join(root, 'docs/examples'), join(folder, 'examples'), {
         recursive: true,
-        filter: (path) => !path.endsWith('tsconfig.json') && !path.includes('vitest'),
+        filter: (path) => !/tsconfig\.json$|vitest|integrations$/.test(path),
       });
       const compilerOptions = {
         target: 'es2023',
@@ -118,17 +136,42 @@ describe('the installed package', () => {
     },
   );
 
-  it('lets the client be bundled to CommonJS', async () => {
-    const program = `import { connect } from 'highwater';
-    connect({ brokers: ['127.0.0.1:1'], connectTimeoutMs: 50 }).catch((e) => console.log(e.code));`;
-    writeFileSync(join(folder, 'program.mjs'), program);
-    const native = ['@node-rs/crc32', 'snappy', 'lz4-napi'].map((name) => `--external:${name}`);
-    const args = ['program.mjs', '--bundle', '--platform=node', '--outfile=bundle.cjs', ...native];
-    const bundled = await run(join(root, 'node_modules/.bin/esbuild'), args);
-    expect(bundled.code, bundled.err).toBe(0);
-    const { out, err } = await run(process.execPath, ['bundle.cjs']);
-    expect(err).toBe('');
-    expect(out.trim()).toBe('CONNECTION_LOST');
+  it.each(Object.keys(programs))('writes and reads from %s', async (program) => {
+    const result = await run(process.execPath, [program, brokers, program, 'lz4']);
+    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
+  });
+
+  it('gives import and require the same classes', async () => {
+    const program = `import('highwater').then((hw) => console.log(hw.HighwaterError === require('highwater').HighwaterError))`;
+    expect((await run(process.execPath, ['-e', program])).out).toBe('true\n');
+  });
+
+  it.each([
+    ['service.mjs', 'on its own', 'gzip', deployed],
+    ['service.cjs', 'beside the native packages', 'snappy', folder],
+  ])('runs an esbuild bundle of %s %s', async (program, _, compression, target) => {
+    const bundle = join(target, 'bundle.cjs');
+    const args = [
+      program,
+      '--bundle',
+      '--platform=node',
+      `--outfile=${bundle}`,
+      '--log-level=warning',
+    ];
+    expect(await run(join(root, 'node_modules/.bin/esbuild'), args)).toMatchObject({
+      code: 0,
+      err: '',
+    });
+    const result = await run(process.execPath, [bundle, brokers, compression, compression], target);
+    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
+  });
+
+  it('runs the client and a test cluster under Jest with no configuration', async () => {
+    cpSync(join(root, 'docs/examples/failover.jest.test.cjs'), join(folder, 'shop.test.js'));
+    const { code, err } = await run(join(root, 'node_modules/.bin/jest'), ['shop.test.js']);
+    expect(err).toContain('1 passed');
+    expect(err).not.toContain('did not exit');
+    expect(code, err).toBe(0);
   });
 
   it('loads the client without the server code or its dependencies', async () => {

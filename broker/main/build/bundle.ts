@@ -1,9 +1,9 @@
 /**
  * The last build step: bundles the CLI into a few chunks, because resolving and reading hundreds of
  * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
- * The library entry points stay as `tsc` emitted them.
+ * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
  */
-import { chmodSync, readdirSync, rmSync } from 'node:fs';
+import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 
@@ -30,3 +30,32 @@ for (const name of readdirSync(packagePath(`dist/${chunkDirectory}`))) {
   if (!(chunk in metafile.outputs)) rmSync(packagePath(chunk));
 }
 chmodSync(packagePath('dist/broker/main/highwater.cjs'), 0o755);
+
+// Jest cannot require an ES module. Node and bundlers can, and skip this copy through the
+// `module-sync` and `module` export conditions. Both entry points load lazily from one file, so that
+// they share classes and codec state.
+const libraries = { client: './client/index.ts', testing: './broker/testing/cluster.ts' };
+await build({
+  stdin: {
+    contents: Object.entries(libraries)
+      .map(([name, path]) => `exports.${name} = () => require('${path}');`)
+      .join('\n'),
+    resolveDir: packagePath('.'),
+  },
+  outfile: packagePath('dist/commonjs/library.cjs'),
+  bundle: true,
+  packages: 'external',
+  platform: 'node',
+  format: 'cjs',
+  target: 'node20',
+  supported: { 'dynamic-import': false },
+  define: { 'import.meta.url': 'libraryUrl' },
+  banner: {
+    js: `'use strict';\nconst libraryUrl = require('node:url').pathToFileURL(__filename).href;`,
+  },
+});
+for (const name of Object.keys(libraries))
+  writeFileSync(
+    packagePath(`dist/commonjs/${name}.cjs`),
+    `module.exports = require('./library.cjs').${name}();\n`,
+  );

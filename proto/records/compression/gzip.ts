@@ -1,3 +1,4 @@
+import { isNativeError } from 'node:util/types';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { BatchError } from '../batch-error.ts';
 import type { CompressionCodec } from './codec.ts';
@@ -15,7 +16,7 @@ export function catchOutputLimit(maxBytes: number, run: () => Buffer): Buffer | 
   try {
     return run();
   } catch (error) {
-    if (error instanceof RangeError && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
+    if (isNativeError(error) && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
       return tooLarge(maxBytes);
     }
     throw error;

@@ -1,10 +1,12 @@
 /** LZ4 in the frame format with independent blocks, the only form that Kafka clients accept. */
 
+import type * as Lz4 from 'lz4-napi';
 import { type BatchError, batchError } from '../batch-error.ts';
+import { importNative } from '../native-packages.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 
 export async function loadLz4(): Promise<CompressionCodec> {
-  const { compressFrameSync, decompressFrameSync } = await import('lz4-napi');
+  const { compressFrameSync, decompressFrameSync } = (await importNative('lz4-napi')) as typeof Lz4;
   return {
     id: 3,
     compress: (bytes) => compressFrameSync(bytes),

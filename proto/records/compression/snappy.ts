@@ -11,7 +11,9 @@
  *
  * Both forms are read. The raw form is written, because some clients support only that.
  */
+import type * as Snappy from 'snappy';
 import { type BatchError, batchError } from '../batch-error.ts';
+import { importNative } from '../native-packages.ts';
 import type { CompressionCodec } from './codec.ts';
 import { tooLarge } from './codec.ts';
 
@@ -23,7 +25,7 @@ const maxXerialBlocks = 8_192;
 type Uncompress = (block: Buffer) => Buffer;
 
 export async function loadSnappy(): Promise<CompressionCodec> {
-  const { compressSync, uncompressSync } = await import('snappy');
+  const { compressSync, uncompressSync } = (await importNative('snappy')) as typeof Snappy;
   const uncompress: Uncompress = (block) => uncompressSync(block, { asBuffer: true }) as Buffer;
   return {
     id: 2,

@@ -1,8 +1,10 @@
 /** Zstandard, using Node's zlib on 22.15 and later, and a WebAssembly package otherwise. */
 
 import zlib from 'node:zlib';
+import type * as ZstdWasm from '@bokuweb/zstd-wasm';
 import { limits } from '../../model/limits.ts';
 import { type BatchError, batchError } from '../batch-error.ts';
+import { importNative } from '../native-packages.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 import { catchOutputLimit } from './gzip.ts';
 
@@ -36,7 +38,9 @@ function nativeZstd(native: NativeZstd): CompressionCodec | undefined {
 let initialized: Promise<void> | undefined;
 
 async function wasmZstd(): Promise<CompressionCodec> {
-  const { init, compress, decompress } = await import('@bokuweb/zstd-wasm');
+  const { init, compress, decompress } = (await importNative(
+    '@bokuweb/zstd-wasm',
+  )) as typeof ZstdWasm;
   initialized ??= init();
   await initialized;
   return zstdCodec(

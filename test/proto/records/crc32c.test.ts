@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { crc32c as referenceCrc32c } from '@node-rs/crc32';
 import { describe, expect, it } from 'vitest';
-import { crc32c, crc32cProvider } from '../../../proto/records/crc32c.ts';
+import { crc32c, crc32cProvider, portableCrc32c } from '../../../proto/records/crc32c.ts';
 
 describe('crc32c', () => {
   it('matches the standard check values', () => {
@@ -16,11 +16,12 @@ describe('crc32c', () => {
     }
   });
 
-  it(`matches @node-rs/crc32 when using ${crc32cProvider()}`, () => {
+  it(`matches @node-rs/crc32 when using ${crc32cProvider()} or JavaScript`, () => {
     const memory = randomBytes(70_000);
     for (let bytes = 0; bytes < 600; bytes++) {
       // Use unaligned addresses.
       const part = memory.subarray(bytes * 3 + 1, bytes * 4 + 1);
+      expect(portableCrc32c(part, bytes)).toBe(referenceCrc32c(part, bytes));
       expect(crc32c(part, bytes)).toBe(referenceCrc32c(part, bytes));
     }
     for (const bytes of [4_097, 16_384, 65_537]) {

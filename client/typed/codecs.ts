@@ -1,0 +1,269 @@
+/** The codec interface of typed topics, and the built-in codecs, which apply Standard Schemas. */
+import { isUtf8 } from 'node:buffer';
+import { inspect } from 'node:util';
+import { isPromise } from 'node:util/types';
+import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+
+/** Converts keys or values to and from bytes. Both methods throw to reject their argument. */
+export interface Codec<Input = unknown, Output = Input> {
+  /** Must be synchronous, so that sends keep their order. A string is written as UTF-8. */
+  encode(value: Input): Uint8Array | string;
+  /**
+   * May be asynchronous, for example to fetch a schema. If the record is not at fault, throw an
+   * error with `retriable: true`, which is passed on instead of `SCHEMA_MISMATCH`.
+   */
+  decode(bytes: Buffer): Output | Promise<Output>;
+  /** Null bypasses the codec, and stands for an absent key or value. Set by `codecs.nullable`. */
+  readonly isNullable?: boolean;
+}
+
+/** A validator that implements [Standard Schema](https://standardschema.dev), version 1. */
+export interface Schema<Input = unknown, Output = Input> {
+  /** The members of the standard that the client uses. */
+  readonly '~standard': {
+    readonly version: 1;
+    readonly validate: (value: unknown) => unknown;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+  };
+}
+
+/** Describes a key or value. */
+export type Format = Schema | Codec<never, unknown>;
+
+/** The type that producers pass for a format. */
+export type InputOf<F> = F extends Schema
+  ? NonNullable<F['~standard']['types']>['input']
+  : F extends { encode(value: infer Input): unknown }
+    ? Input
+    : never;
+
+/** The type that consumers receive for a format. */
+export type OutputOf<F> = F extends Schema
+  ? NonNullable<F['~standard']['types']>['output']
+  : F extends { decode(bytes: Buffer): infer Output }
+    ? Awaited<Output>
+    : never;
+
+/** Options for `codecs.json` and `codecs.string`. */
+export interface SchemaOptions {
+  /**
+   * Whether producers apply the schema too. It must be false for an asynchronous schema.
+   * @defaultValue true
+   */
+  readonly validateOnSend?: boolean;
+}
+
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[];
+}
+
+interface Validation {
+  readonly value?: unknown;
+  readonly issues?: readonly Issue[];
+}
+
+const maxIssues = 5;
+const maxIssueLength = 300;
+const maxPreviewLength = 100;
+
+/** The built-in codecs for {@link defineTopic}. */
+export const codecs = {
+  /** JSON. Without a schema, as in `codecs.json<Order>()`, the type is not checked at run time. */
+  json<Input = unknown, Output = Input>(
+    schema?: Schema<Input, Output>,
+    options: SchemaOptions = {},
+  ): Codec<Input, Output> {
+    const onSend = schemaForSends(schema, options, 'codecs.json');
+    return {
+      encode(value) {
+        const text: string | undefined = JSON.stringify(value);
+        if (text === undefined) throw new Error(`expected a JSON value, not ${preview(value)}`);
+        // Validate what consumers will see. A Date, for example, reaches them as a string.
+        if (onSend !== undefined)
+          validateNow(onSend, survivesJson(value) ? value : JSON.parse(text));
+        return text;
+      },
+      decode: (bytes) => validate(schema, parseJson(bytes)),
+    };
+  },
+
+  /** UTF-8 text, optionally checked by a schema. */
+  string<Input extends string = string, Output = Input>(
+    schema?: Schema<Input, Output>,
+    options: SchemaOptions = {},
+  ): Codec<NoInfer<Input>, NoInfer<Output>> {
+    const onSend = schemaForSends(schema, options, 'codecs.string');
+    return {
+      encode(value) {
+        if (typeof value !== 'string') throw new Error(`expected a string, not ${preview(value)}`);
+        if (onSend !== undefined) validateNow(onSend, value);
+        return value;
+      },
+      decode: (bytes) => validate(schema, parseText(bytes)),
+    };
+  },
+
+  /** Bytes, unchanged. */
+  bytes(): Codec<Uint8Array, Buffer> {
+    return { encode: (value) => value, decode: (bytes) => bytes };
+  },
+
+  /** Also accepts null, for a tombstone or a record without a key. A schema implies JSON. */
+  nullable<F extends Format>(format: F): Codec<InputOf<F> | null, OutputOf<F> | null> {
+    const codec = toCodec(format, 'codecs.nullable');
+    return {
+      isNullable: true,
+      encode: (value) => codec.encode(value),
+      decode: (bytes) => codec.decode(bytes) as OutputOf<F>,
+    };
+  },
+};
+
+/** Checks for a schema first, because zod schemas have their own `encode` and `decode`. */
+export function toCodec(format: Format, label: string): Codec {
+  if (isSchema(format)) return codecs.json(format);
+  if (typeof format?.encode === 'function' && typeof format.decode === 'function') return format;
+  throw invalidRequest(
+    `${label} ${preview(format)}: expected a Standard Schema, or a codec with encode and decode such as codecs.json()`,
+  );
+}
+
+/**
+ * Like `toCodec`, but writes string keys without JSON's quotes, so that they reach the same
+ * partition as from an untyped producer.
+ */
+export function toKeyCodec(format: Format, label: string): Codec {
+  const codec = toCodec(format, label);
+  if (!isSchema(format)) return codec;
+  const asText = codecs.string(format as Schema<string, unknown>);
+  return {
+    encode: (key) => (typeof key === 'string' ? asText.encode(key) : codec.encode(key)),
+    decode(bytes) {
+      const text = parseText(bytes);
+      return andThen(runSchema(format, text), (result) =>
+        result.issues && isJson(text) ? codec.decode(bytes) : unwrap(result, text),
+      );
+    },
+  };
+}
+
+/** Continues synchronously unless `value` is a promise, which saves a promise per record. */
+export function andThen<Value, Result>(
+  value: Value | Promise<Value>,
+  next: (value: Value) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  return isPending(value) ? value.then(next) : next(value);
+}
+
+/** Works across realms, as under Jest. The native check is slow, so it comes last. */
+export function isPending<Value>(value: Value | Promise<Value>): value is Promise<Value> {
+  return typeof (value as Partial<Promise<Value>> | null)?.then === 'function' && isPromise(value);
+}
+
+/** Formats the start of any value for an error message. */
+export function preview(value: unknown): string {
+  return truncate(inspect(value, { depth: 1, breakLength: Infinity }), maxPreviewLength);
+}
+
+function truncate(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
+}
+
+function isSchema(format: unknown): format is Schema {
+  return typeof (format as Partial<Schema> | undefined)?.['~standard']?.validate === 'function';
+}
+
+/** Validates a codec's arguments, and returns the schema that `encode` must apply, if any. */
+function schemaForSends(
+  schema: Schema | undefined,
+  options: SchemaOptions,
+  label: string,
+): Schema | undefined {
+  if (schema !== undefined && !isSchema(schema))
+    throw invalidRequest(`${label} ${preview(schema)}: expected a Standard Schema`);
+  const { validateOnSend = true } = validateOptions(options, label);
+  rejectUnknownOptions(options, { validateOnSend }, label);
+  if (typeof validateOnSend !== 'boolean')
+    throw invalidRequest(`validateOnSend ${preview(validateOnSend)}: expected true or false`);
+  return validateOnSend ? schema : undefined;
+}
+
+function parseText(bytes: Buffer): string {
+  const text = bytes.toString();
+  if (text.includes('\ufffd') && !isUtf8(bytes))
+    throw new Error(`expected UTF-8 text, not ${preview(bytes)}`);
+  return text;
+}
+
+function parseJson(bytes: Buffer): unknown {
+  const text = parseText(bytes);
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new Error(`expected JSON, not ${preview(text)}`, { cause });
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** True if parsing the value's JSON gives an equal value. Much cheaper than parsing it. */
+function survivesJson(value: unknown): boolean {
+  if (typeof value !== 'object')
+    return typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  if (value === null) return true;
+  if (Array.isArray(value)) {
+    for (const item of value) if (!survivesJson(item)) return false;
+    return true;
+  }
+  const fields = value as Readonly<Record<string, unknown>>;
+  if (value.constructor !== Object || fields['toJSON'] !== undefined) return false;
+  for (const name in fields) if (!survivesJson(fields[name])) return false;
+  return true;
+}
+
+function runSchema(schema: Schema, input: unknown): Validation | Promise<Validation> {
+  return schema['~standard'].validate(input) as Validation | Promise<Validation>;
+}
+
+function validate<Output>(
+  schema: Schema<unknown, Output> | undefined,
+  input: unknown,
+): Output | Promise<Output> {
+  if (schema === undefined) return input as Output;
+  return andThen(runSchema(schema, input), (result) => unwrap(result, input) as Output);
+}
+
+function validateNow(schema: Schema, input: unknown): void {
+  const result = runSchema(schema, input);
+  if (isPending(result)) {
+    result.catch(() => undefined);
+    // zod also returns a promise if a refinement or transform throws.
+    throw new Error(
+      'the schema threw or is asynchronous; for an asynchronous schema, use codecs.json(schema, { validateOnSend: false })',
+    );
+  }
+  unwrap(result, input);
+}
+
+function unwrap({ value, issues }: Validation, input: unknown): unknown {
+  if (!issues) return value;
+  const texts = [...issues].slice(0, maxIssues).map((issue) => describeIssue(issue, input));
+  if (issues.length > maxIssues) texts.push(`and ${issues.length - maxIssues} more`);
+  throw Object.assign(new Error(texts.join('; ')), { issues });
+}
+
+function describeIssue({ message, path = [] }: Issue, input: unknown): string {
+  const keys = Array.from(path, (step) => (typeof step === 'object' ? step.key : step));
+  let found = input;
+  for (const key of keys) found = (found as Record<PropertyKey, unknown> | undefined)?.[key];
+  const field = keys.length === 0 ? '' : `${keys.map(String).join('.')} = `;
+  return truncate(`${field}${preview(found)}: ${message}`, maxIssueLength);
+}

@@ -1,0 +1,39 @@
+/** Uses Jest, with no configuration, to check that acknowledged orders survive a leader crash. */
+const { codecs, connect, defineTopic } = require('highwater');
+const { startCluster } = require('highwater/testing');
+
+const orders = defineTopic({ name: 'orders', value: codecs.json() });
+let cluster;
+let hw;
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
+  hw = await connect({ brokers: cluster.brokers });
+}, 30_000);
+
+afterAll(async () => {
+  await hw?.close();
+  await cluster?.close();
+}, 30_000);
+
+test('orders survive the loss of their leader', async () => {
+  await hw.admin.createTopic({ name: orders.name, partitions: 1, replicationFactor: 3 });
+  const producer = hw.producer({ compression: 'zstd' });
+  await producer.send({ topic: orders, value: { item: 'book' } });
+
+  const { partitions } = await hw.admin.describeTopic(orders.name);
+  await cluster.kill(partitions[0].leader);
+  await producer.send({ topic: orders, value: { item: 'lamp' } });
+  await cluster.restart(partitions[0].leader);
+
+  const items = [];
+  for await (const { value } of hw.consumer({
+    group: 'billing',
+    topics: [orders],
+    from: 'earliest',
+  })) {
+    items.push(value.item);
+    if (items.length === 2) break;
+  }
+  expect(items).toEqual(['book', 'lamp']);
+}, 30_000);
