@@ -1,5 +1,5 @@
 import type { AdminCalls } from './admin/admin-calls.ts';
-import { ClientLog } from './client-log.ts';
+import type { ClientLog } from './client-log.ts';
 import type { ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
 import type { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import type { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';

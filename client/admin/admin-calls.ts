@@ -8,7 +8,7 @@ import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/err
 import type { Revision } from '../../proto/model/offset.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { ClientLog, describeCause, stallMs } from '../client-log.ts';
+import { type ClientLog, describeCause, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { finalError, isDenial, moreInformativeError } from '../errors.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';

@@ -5,7 +5,7 @@ import type { LogFields } from '../../proto/runtime/logger.ts';
 import type { ClientContext } from '../client-context.ts';
 import { describeCause, stallMs, type WarningCode } from '../client-log.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
-import { GroupMembership } from './group-membership.ts';
+import type { GroupMembership } from './group-membership.ts';
 
 /** Allows for a topic that is being created as the consumer starts. */
 const missingTopicGraceMs = 2_000;

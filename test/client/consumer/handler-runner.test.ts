@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { Consumer } from '../../../client/consumer/consumer.ts';
+import type { Consumer } from '../../../client/consumer/consumer.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
