@@ -73,9 +73,9 @@ const layers = [
   ),
   forbid(
     'console-runs-in-a-browser',
-    'client/console may import only its own modules, proto/console and uplot.',
+    'client/console may import only its own modules, proto/console, preact and uplot.',
     { path: '^client/console/' },
-    { pathNot: '^(client/console/|proto/console/|node_modules/uplot/)' },
+    { pathNot: '^(client/console/|proto/console/|node_modules/(preact|uplot)/)' },
   ),
   forbid(
     'no-imports-of-console',
@@ -137,7 +137,8 @@ const libraries = [
   forbid(
     'declared-dependencies-only',
     'Shipped code may import only runtime, optional and peer dependencies.',
-    { path: product, pathNot: ['^proto/codegen/', '^broker/main/build/'] },
+    // The web console's libraries are bundled into it.
+    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/main/build/'] },
     {
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
       dependencyTypesNot: ['npm-peer'],

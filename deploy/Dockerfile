@@ -14,7 +14,6 @@ COPY --from=build /src/node_modules ./node_modules
 COPY --from=build /src/dist ./dist
 COPY --from=build /src/proto/schema ./proto/schema
 # Static files of the web console. Its scripts are in dist.
-COPY --from=build /src/client/console/*.html /src/client/console/*.css /src/client/console/*.svg ./client/console/
 RUN install -d -o node -g node -m 0700 /var/lib/highwater
 USER node
 VOLUME /var/lib/highwater

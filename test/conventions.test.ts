@@ -6,7 +6,7 @@ import { projectFileExists, projectFiles, readProjectFile } from './support/repo
 const files = projectFiles();
 const sources = files.filter(
   (path) =>
-    path.endsWith('.ts') &&
+    /\.tsx?$/.test(path) &&
     !path.startsWith('proto/generated/') &&
     path !== 'test/conventions.test.ts',
 );
@@ -15,7 +15,7 @@ const documents = files.filter((path) => path.endsWith('.md'));
 describe('source files', () => {
   it('have kebab-case names that describe a concept', () => {
     const vague = /(^|-)(utils?|helpers?|common|misc|stuff)(-|\.|$)/;
-    const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z]+)*\.ts$/;
+    const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z]+)*\.tsx?$/;
     expect(
       sources.filter((path) => vague.test(basename(path)) || !kebabCase.test(basename(path))),
     ).toEqual([]);
@@ -27,6 +27,7 @@ describe('source files', () => {
     ['suppressed type errors', /@ts-(ignore|nocheck|expect-error)/],
     ['suppressed lint rules', /(oxlint|eslint)-disable/],
     ['focused or unfinished tests', /\b(it|test|describe)\.(only|todo|fails)\b/],
+    ['markup built from strings', /dangerouslySetInnerHTML|\.innerHTML\b/],
     ['machine-specific paths', /\/(work|root|home)\/[a-z]/],
   ])('contain no %s', (_, pattern) => {
     expect(sources.filter((path) => pattern.test(readProjectFile(path)))).toEqual([]);
@@ -53,7 +54,7 @@ describe('documentation', () => {
 
   it('mentions only files that exist, as do code comments', () => {
     const mention =
-      /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:ts|md)\b/g;
+      /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:tsx?|md)\b/g;
     const stale = [...documents, ...sources].flatMap((path) =>
       (readProjectFile(path).match(mention) ?? [])
         .filter((target) => !projectFileExists(target))

@@ -1,23 +1,27 @@
-/**
- * HTTP requests to the node that serves the console, with the user's bearer token if one is set.
- */
+/** HTTP requests to the node that serves the console, with the user's token if one is set. */
 
 const tokenKey = 'highwater-token';
+const timeoutMs = 15_000;
 
 /** A failed request. `status` is 0 if no response arrived. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   readonly status: number;
+  readonly code: string;
 
-  constructor(status: number, message: string) {
+  constructor(status: number, code: string, message: string) {
     super(message);
     this.status = status;
+    this.code = code;
   }
 }
 
-/** Stores the token for this browser tab only. */
-export function saveToken(token: string): void {
-  sessionStorage.setItem(tokenKey, token);
+export type Fields = Readonly<Record<string, string | number>>;
+
+/** Stores the token for this browser tab only. Undefined signs out. */
+export function saveToken(token: string | undefined): void {
+  if (token === undefined) sessionStorage.removeItem(tokenKey);
+  else sessionStorage.setItem(tokenKey, token);
 }
 
 export function hasToken(): boolean {
@@ -29,36 +33,55 @@ export function authHeaders(): Record<string, string> {
   return token === null ? {} : { authorization: `Bearer ${token}` };
 }
 
-interface RequestOptions {
-  readonly method?: 'GET' | 'POST';
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly signal?: AbortSignal;
+/** Adds the fields that are not empty as a query string. */
+export function withQuery(path: string, fields: Fields): string {
+  const query = toParams(Object.entries(fields).filter(([, value]) => value !== '')).toString();
+  return query === '' ? path : `${path}?${query}`;
 }
 
 /** Requests a JSON resource. The response is trusted to have type `Body` and is not validated. */
-export async function fetchJson<Body>(path: string, init: RequestOptions = {}): Promise<Body> {
-  const timeout = AbortSignal.timeout(10_000);
-  let response: Response;
-  try {
-    response = await fetch(path, {
-      ...init,
-      headers: { ...authHeaders(), ...init.headers },
-      signal: init.signal === undefined ? timeout : AbortSignal.any([timeout, init.signal]),
-    });
-  } catch {
-    throw new ApiError(0, 'the node did not respond');
-  }
+export async function fetchJson<Body>(path: string, signal?: AbortSignal): Promise<Body> {
+  return (await (await send(path, { headers: authHeaders() }, signal)).json()) as Body;
+}
+
+export async function fetchBlob(path: string): Promise<Blob> {
+  return (await send(path, { headers: authHeaders() })).blob();
+}
+
+/** Requests a change. Other sites cannot send the custom header, so it proves the origin. */
+export async function post<Body>(path: string, fields: Fields = {}): Promise<Body> {
+  const headers = { ...authHeaders(), 'x-highwater-control': '1' };
+  const body = toParams(Object.entries(fields));
+  return (await (await send(path, { method: 'POST', headers, body })).json()) as Body;
+}
+
+function toParams(entries: readonly [string, string | number][]): URLSearchParams {
+  return new URLSearchParams(entries.map(([name, value]) => [name, String(value)]));
+}
+
+async function send(path: string, init: RequestInit, cancel?: AbortSignal): Promise<Response> {
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const signal = cancel === undefined ? timeout : AbortSignal.any([timeout, cancel]);
+  const response = await fetch(path, { ...init, signal }).catch(() => {
+    const hint = init.method === 'POST' ? '; the change may still have been made' : '';
+    throw new ApiError(0, 'CONNECTION_LOST', `the node did not respond${hint}`);
+  });
   if (!response.ok) throw await readError(response);
-  return (await response.json().catch(() => undefined)) as Body;
+  return response;
 }
 
 /** Converts an error response, using the node's message if the body has one. */
 export async function readError(response: Response): Promise<ApiError> {
-  const body: unknown = await response.json().catch(() => undefined);
-  return new ApiError(response.status, errorMessage(body, response.status));
+  const { status } = response;
+  const body = (await response.json().catch(() => ({}))) as { code?: string; message?: string };
+  return new ApiError(
+    status,
+    body.code ?? 'UNAVAILABLE',
+    body.message ?? `the node responded with HTTP status ${status}`,
+  );
 }
 
-function errorMessage(body: unknown, status: number): string {
-  if (typeof body === 'object' && body !== null && 'message' in body) return String(body.message);
-  return `the node responded with HTTP status ${status}`;
+export function describeError(error: unknown): string {
+  if (error instanceof ApiError) return `${error.message} (${error.code})`;
+  return error instanceof Error ? error.message : String(error);
 }

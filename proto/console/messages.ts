@@ -123,11 +123,17 @@ export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
 /** Response of /api/records. */
 export interface RecordsResponse {
   readonly records: readonly RecordView[];
+  /** The offset at which to continue, or null if nothing was read. */
+  readonly next: string | null;
+  /** The records that were examined, including those that did not match a search. */
+  readonly scannedRecords: number;
+  readonly scannedBytes: number;
   /** The response stopped at its record or byte limit before reaching the high watermark. */
   readonly isTruncated: boolean;
 }
 
 export interface RecordView {
+  readonly partition: number;
   readonly offset: string;
   readonly timestamp: number;
   readonly leaderEpoch: number;
@@ -136,6 +142,8 @@ export interface RecordView {
   /** May hold fewer than `headerCount` headers. */
   readonly headers: readonly (readonly [name: string, value: FieldView | null])[];
   readonly headerCount: number;
+  /** The topic that a dead letter came from, or null for other records. */
+  readonly source: string | null;
 }
 
 /** A key, value or header for display. `isTruncated` marks truncation, and `bytes` is the full size. */
@@ -157,7 +165,12 @@ export interface GroupsResponse {
 export interface GroupView {
   readonly group: string;
   readonly state: string;
-  readonly members: readonly { readonly member: string; readonly held: readonly string[] }[];
+  readonly members: readonly {
+    readonly member: string;
+    readonly clientId: string;
+    readonly clientHost: string;
+    readonly held: readonly string[];
+  }[];
   readonly partitions: readonly {
     readonly topic: string;
     readonly partition: number;
@@ -175,6 +188,7 @@ export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'hea
 /** Response of /api/controls: the actions currently available for each node. */
 export interface ControlsResponse {
   readonly nodes: readonly ControlledNode[];
+  readonly sample?: SampleTrafficView | undefined;
 }
 
 export interface ControlledNode {
@@ -182,4 +196,82 @@ export interface ControlledNode {
   /** The injected fault, or `running` if there is none. */
   readonly condition: 'running' | 'killed' | 'paused' | 'isolated' | 'slowed' | 'starting';
   readonly offers: readonly NodeAction[];
+}
+
+/** The state of the sample traffic of `highwater dev`. */
+export interface SampleTrafficView {
+  readonly topic: string;
+  readonly isRunning: boolean;
+  readonly acks: string;
+  readonly acknowledged: number;
+  /** Acknowledged records that were missing when the log was read back. */
+  readonly lost: number;
+  /** Sends that ended with an error. */
+  readonly failed: number;
+  /** The longest time for which a partition acknowledged nothing. */
+  readonly longestGapMs: number;
+  /** Why the traffic stopped by itself, or empty. */
+  readonly problem: string;
+}
+
+/** Response of /api/session. */
+export interface SessionResponse {
+  readonly principal: string;
+  /** Why the console rejects all changes, or null if it accepts them. */
+  readonly readOnlyReason: string | null;
+}
+
+export interface SettingView {
+  readonly name: string;
+  readonly value: string;
+  readonly isDefault: boolean;
+  readonly meaning: string;
+}
+
+/** Response of /api/usage. */
+export interface UsageResponse {
+  /** Only the brokers that responded. */
+  readonly brokers: readonly BrokerUsage[];
+}
+
+export interface BrokerUsage {
+  readonly node: number;
+  /** When the figures arrived, on the serving node's monotonic clock. */
+  readonly sampledMs: number;
+  readonly diskFreeBytes: number | undefined;
+  readonly topics: readonly TopicUsage[];
+}
+
+/** One topic on one broker. Counters are cumulative since the broker started. */
+export interface TopicUsage {
+  readonly topic: string;
+  readonly sizeBytes: number;
+  readonly recordsIn: number;
+  readonly bytesIn: number;
+  readonly bytesOut: number;
+}
+
+/** An entry of /api/reassignments. */
+export interface ReassignmentView {
+  readonly topic: string;
+  readonly partition: number;
+  /** The target replicas. */
+  readonly replicas: readonly number[];
+  /** Fenced nodes that block the reassignment. */
+  readonly waitsFor: readonly number[];
+  readonly blockedReason?: string | undefined;
+}
+
+/** The effect of an offset reset on one partition. */
+export interface ResetStepView {
+  readonly partition: number;
+  readonly from: string | null;
+  readonly to: string;
+}
+
+/** Where a record was written. */
+export interface WrittenView {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: string;
 }

@@ -201,6 +201,11 @@ const definitions = {
     'auto',
     'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only if both tokens-file and insecure-listen are set.',
   ),
+  'dashboard-read-only': define(
+    { kind: 'boolean' },
+    'false',
+    'Reject all changes made through the web console, whatever the roles of the user.',
+  ),
   'insecure-listen': define(
     { kind: 'boolean' },
     'false',
@@ -295,6 +300,7 @@ function toConfig(text: (name: SettingName) => string) {
     requiresClientCertificates: text('tls-ca') !== '' && text('tls-client-auth') === 'required',
     tokensFile: path('tokens-file'),
     dashboard: text('dashboard') as 'auto' | 'on' | 'off',
+    dashboardReadOnly: text('dashboard-read-only') === 'true',
     insecureListen: text('insecure-listen') === 'true',
     described: describeSettings(text),
   };

@@ -2,15 +2,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { actions } from '../../broker/observability/console/operations.ts';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
-import { browserPath, launch, openPage } from './open-browser.ts';
+import { act, browserPath, expectText, launch, openPage } from './open-browser.ts';
 
 describe.skipIf(browserPath === undefined)('web console token prompt', () => {
-  it('allows another attempt after a non-ASCII token and reports a rejected one', async () => {
+  it('rejects bad tokens, and allows a user only what their roles permit', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'highwater-token-'));
     const tokens = join(folder, 'tokens');
-    await writeFile(tokens, 's3cret anna read\n');
+    await writeFile(tokens, 's3cret anna read\nroot root admin\n');
     const node = await startSingleNode(join(folder, 'data'), { 'tokens-file': tokens });
     const browser = await launch();
     onTestFinished(async () => {
@@ -24,15 +25,51 @@ describe.skipIf(browserPath === undefined)('web console token prompt', () => {
       await page.getByLabel('Token').fill(token);
       await page.getByRole('button', { name: 'Sign in' }).click();
     };
-    const form = page.locator('#banner form');
+    const form = page.locator('main form');
     await type('ы3скуе');
     expect(await form.textContent()).not.toMatch(/rejected/);
     await type('wrong');
-    expect(await form.textContent()).toMatch(/^The token was rejected\./);
+    await form.getByText('The token was rejected.').waitFor();
     await type('s3cret');
     await expect
       .poll(() => page.locator('.live').textContent(), { timeout: 20_000 })
       .toBe('live from node 1');
+    await page.goto(`${url}/#/topics`);
+    await act(page, 'Create topic', { topic: 'wages' });
+    await expectText(page, 'dialog .problem', /anna.*PERMISSION_DENIED/);
+    const post = async (action: string, token: string) => {
+      const headers = { authorization: `Bearer ${token}`, 'x-highwater-control': '1' };
+      const body = 'topic=wages&partitions=2&partition=0&offset=0&name=flush&group=g&to=0&node=1';
+      return (await fetch(`${url}/api/actions/${action}`, { method: 'POST', headers, body }))
+        .status;
+    };
+    for (const action of ['create-topic', 'produce', 'reset-group'])
+      expect(await post(action, 'root'), action).toBe(200);
+    for (const action of Object.keys(actions).filter((name) => name !== 'preview-reset'))
+      expect([await post(action, 'wrong'), await post(action, 's3cret')], action).toEqual([
+        401, 403,
+      ]);
+    await page.goto(`${url}/#/records/wages`);
+    await expectText(page, '.problem', /Cannot read.*PERMISSION_DENIED/);
+  });
+});
+
+describe.skipIf(browserPath === undefined)('read-only web console', () => {
+  it('disables its buttons and rejects changes', async () => {
+    await using cluster = await startCluster({
+      nodes: 1,
+      settings: { 'dashboard-read-only': 'true' },
+    });
+    await using browser = await launch();
+    const url = `http://${cluster.dashboards[0]}`;
+    const { page } = await openPage(browser, `${url}/#/topics`, { width: 1440, height: 1000 });
+    await page.getByRole('button', { name: 'Create topic', disabled: true }).waitFor();
+    const response = await fetch(`${url}/api/actions/create-topic`, {
+      method: 'POST',
+      headers: { 'x-highwater-control': '1' },
+      body: 'topic=a&partitions=1',
+    });
+    expect(await response.text()).toMatch(/PERMISSION_DENIED.*dashboard-read-only/);
   });
 });
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import type { StateMessage } from '../../proto/console/messages.ts';
-import { browserPath, launch, openPage } from './open-browser.ts';
+import { browserPath, expectText, launch, openPage } from './open-browser.ts';
 
 const desktop = { width: 1440, height: 1000 };
 
@@ -64,6 +64,18 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await page.close();
   });
 
+  it('claims no health once the quorum is lost', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 3 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    await expectText(page, '.tiles', 'acks=all is accepted');
+    await Promise.all([cluster.kill(2), cluster.kill(3)]);
+    await expectText(page, '.tile-note', /^(unknown\n){4}no contact/);
+    expect(await page.locator('.pill-good').count()).toBe(0);
+    await page.close();
+  });
+
   it('hides the details of a deleted partition', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
@@ -73,7 +85,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
     await client.admin.deleteTopic('orders');
     await page.getByText('Partition orders/0 was not found').waitFor();
-    expect(await page.locator('main').innerText()).not.toMatch(/in sync|Leader epoch/);
+    expect(await page.locator('main').innerText()).not.toMatch(/in sync|leader epoch/);
     await page.close();
   });
 

@@ -6,6 +6,7 @@ import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import {
   browserPath,
+  expectText,
   launch,
   openPage,
   saveScreenshot,
@@ -70,25 +71,15 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     const leader = await leaderOf(client, 1);
     const { page } = await openPage(browser, `${front.address}/#/records/orders/1`, desktop);
     for (const replica of ['', String((leader % 3) + 1)]) {
-      await page.locator('#offset').fill(String(offset));
-      await page.locator('#replica').selectOption(replica);
+      await page.getByLabel('Start at').selectOption('offset');
+      await page.locator('[name="offset"]').fill(String(offset));
+      await page.getByLabel('Read from').selectOption(replica);
+      const response = page.waitForResponse(new RegExp(`from=${offset}&${replica && 'replica'}`));
       await page.getByRole('button', { name: 'Go' }).click();
+      expect((await response).status()).toBe(200);
       await expectText(page, `[data-offset="${offset}"]`, /seena record to be seen/);
     }
     await saveScreenshot(page, 'records');
-    await page.close();
-  });
-
-  it('stays at the end of the log when there is no next page', async () => {
-    await client.admin.createTopic({ name: 'still', partitions: 1 });
-    await client.producer().send({ topic: 'still', value: 'the only one' });
-    const { page } = await openPage(browser, `${front.address}/#/records/still/0`, desktop);
-    await page.locator('[data-offset="0"]').waitFor();
-    for (let pressed = 0; pressed < 2; pressed++) {
-      await page.getByRole('button', { name: 'Next' }).click();
-      await expectText(page, '[role="status"].muted', /^0 records/);
-    }
-    await client.admin.deleteTopic('still');
     await page.close();
   });
 
@@ -99,34 +90,22 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     const { offset } = await client
       .producer()
       .send({ topic: 'orders', partition: 2, value: 'v', headers });
-    const { page } = await openPage(browser, `${front.address}/#/records/orders/2`, desktop);
-    await page.locator('#offset').fill(String(offset));
-    await page.getByRole('button', { name: 'Go' }).click();
-    const expected = /v … 3000 bytes in total, h1: none, .*h19: none … 23 headers in total$/;
+    const { page } = await openPage(
+      browser,
+      `${front.address}/#/records/orders/2?from=${offset}`,
+      desktop,
+    );
+    await page.locator(`[data-offset="${offset}"]`).click();
+    const expected = /v … 3000 bytes in totalh1null.*h19null… 23 headers in total$/;
     await expectText(page, `[data-offset="${offset}"]`, expected);
     await page.close();
   });
 
-  it('keeps the selected topic when one is created, and reports an unknown topic', async () => {
-    const { page } = await openPage(browser, `${front.address}/#/records`, desktop);
-    await expectText(page, '[role="status"].muted', /records?, /);
-    await client.admin.createTopic({ name: 'before', partitions: 1 });
-    await page.locator('#topic option[value="before"]').waitFor({ state: 'attached' });
-    const shown = await page.locator('#topic').inputValue();
-    await client.admin.deleteTopic('before');
-    expect(shown).toBe('orders');
-    await page.goto(`${front.address}/#/records/odrers/0`);
-    await expectText(page, '[role="status"].muted', /^Cannot read the records: .*odrers/);
-    await page.close();
-  });
-
-  it('keeps the selected replica when a topic is created', async () => {
-    const { page } = await openPage(browser, `${front.address}/#/records/orders/1`, desktop);
-    await page.locator('#replica').selectOption('2');
-    await client.admin.createTopic({ name: 'created', partitions: 1 });
-    await page.locator('#topic option[value="created"]').waitFor({ state: 'attached' });
-    expect(await page.locator('#replica').inputValue()).toBe('2');
-    await client.admin.deleteTopic('created');
+  it('reports an unknown topic or partition', async () => {
+    const { page } = await openPage(browser, `${front.address}/#/records/odrers`, desktop);
+    await expectText(page, 'main', 'Topic odrers was not found');
+    await page.goto(`${front.address}/#/records/orders/9`);
+    await expectText(page, '.problem', 'UNKNOWN_PARTITION');
     await page.close();
   });
 
@@ -178,7 +157,7 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     await tabTo(page, '[data-node="3"] [data-action="resume"]');
     await page.keyboard.press('Space');
     await expectText(page, '[data-node="3"] .pill', /^(?!.*paused)/);
-    await tabTo(page, '[data-partition="orders/0"]');
+    await tabTo(page, '[data-partition="orders/0"] a');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     await expectText(page, 'h1', /orders\/1/);
@@ -192,6 +171,8 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
       '#/',
       '#/partition/orders/0',
       '#/records/orders/0',
+      '#/topics',
+      '#/brokers',
       '#/groups',
       '#/timeline',
     ]) {
@@ -206,7 +187,7 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
   it('renders only the visible rows of a thousand partitions', async () => {
     await client.admin.createTopic({ name: 'many', partitions: 1_000, replicationFactor: 3 });
     const { page } = await openPage(browser, front.address, desktop);
-    await expectText(page, '[aria-labelledby="partitions-title"]', /1,003 partitions/);
+    await expectText(page, 'main h2', /1,003 partitions/);
     expect(await page.locator('.row').count()).toBeLessThan(60);
     await page.locator('#filter').fill('many/777');
     await expectText(page, '.rows', /many\/777/);
@@ -244,10 +225,6 @@ async function leaderOf(client: Client, partition: number): Promise<number> {
 
 async function textOf(page: Page, selector: string): Promise<string> {
   return (await page.locator(selector).first().textContent()) ?? '';
-}
-
-async function expectText(page: Page, selector: string, text: RegExp): Promise<void> {
-  await expect.poll(() => textOf(page, selector), { timeout: timeoutMs }).toMatch(text);
 }
 
 async function expectChange(page: Page, selector: string, from: string): Promise<void> {

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { expect } from 'vitest';
 
 /** Screenshots are saved for manual inspection and are not committed. */
 const screenshotDirectory = fileURLToPath(new URL('../../coverage/screenshots/', import.meta.url));
@@ -57,4 +58,30 @@ export async function saveScreenshot(page: Page, name: string, fullPage = false)
 
 export function scrollsHorizontally(page: Page): Promise<boolean> {
   return page.evaluate<boolean>('document.documentElement.scrollWidth > innerWidth');
+}
+
+/** Waits until an element that matches the selector contains the text. */
+export async function expectText(
+  page: Page,
+  selector: string,
+  text: RegExp | string,
+): Promise<void> {
+  const read = async () => (await page.locator(selector).allTextContents()).join('\n');
+  await expect.poll(read, { timeout: 40_000 }).toMatch(text);
+}
+
+export function press(page: Page, name: string): Promise<void> {
+  return page.getByRole('button', { name, exact: true }).click();
+}
+
+/** Opens an action's dialog, fills in the fields by name, and submits it. */
+export async function act(
+  page: Page,
+  label: string,
+  fields: Record<string, string> = {},
+): Promise<void> {
+  await press(page, label);
+  for (const [name, value] of Object.entries(fields))
+    await page.locator(`dialog [name="${name}"]`).fill(value);
+  await page.locator('dialog [type="submit"]').click();
 }

@@ -90,7 +90,7 @@ describe('Docker and systemd files', () => {
       // Documentation is not needed at runtime.
       .filter((path) => !/^([A-Z!]|docs$|deploy$)/.test(path))
       .map((path) => path.split('/*')[0]);
-    expect(folders).toContain('client/console');
+    expect(folders).toContain('dist');
     const image = readProjectFile('deploy/Dockerfile');
     for (const folder of folders)
       expect(image).toMatch(new RegExp(`^COPY --from=build /src/${folder}[ /]`, 'm'));

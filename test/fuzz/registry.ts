@@ -20,5 +20,6 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
   'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
   'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
+  'console-fields': async () => (await import('./targets/console-fields.ts')).consoleFieldsTarget,
   settings: async () => (await import('./targets/settings.ts')).settingsTarget,
 };

@@ -82,10 +82,13 @@ describe('the installed package', () => {
     expect(code).toBe(0);
   });
 
-  it('includes the web console script', () => {
-    const installed = join(folder, 'node_modules/highwater/dist/client/console/app.js');
-    expect(existsSync(installed)).toBe(true);
-  });
+  it.each(['index.html', 'app.js', 'app.css', 'icon.svg'])(
+    'includes the web console file %s',
+    (name) => {
+      const installed = join(folder, 'node_modules/highwater/dist/client/console', name);
+      expect(existsSync(installed)).toBe(true);
+    },
+  );
 
   it('has no broken relative links in its documentation', () => {
     const installed = join(folder, 'node_modules/highwater');

@@ -104,3 +104,42 @@ function isExternalHostOfNode(header: string | undefined, config: NodeConfig): b
 function hostName(header = ''): string {
   return header.replace(/:\d+$/, '').toLowerCase();
 }
+
+/**
+ * Prevents cross-site request forgery: a change must come from the same origin, with a custom
+ * header. Another site would need a CORS preflight to send that header, and none is ever granted.
+ */
+export function requireSameOrigin({ headers }: IncomingMessage): void {
+  const { origin, host, 'sec-fetch-site': site } = headers;
+  // Prefer the browser's own verdict, because a reverse proxy may rewrite the Host header.
+  const isSameOrigin =
+    site === undefined
+      ? origin === undefined || origin.replace(/^https?:\/\//, '') === host
+      : site === 'same-origin';
+  if (!isSameOrigin || headers['x-highwater-control'] !== '1')
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      "changes are only accepted from the web console's own page",
+    );
+}
+
+/**
+ * Explains why the console rejects changes, or returns undefined. The console reaches the brokers
+ * from this machine and with the node's certificate, which must not give write access to someone
+ * whom the client listener would turn away.
+ */
+export function readOnlyReason(
+  config: NodeConfig,
+  certificateSubject: string | undefined,
+): string | undefined {
+  if (config.dashboardReadOnly)
+    return 'the web console is read-only because dashboard-read-only is set';
+  if (certificateSubject !== undefined) return undefined;
+  const hasTokens = config.tokensFile !== undefined;
+  const isLocal = isLoopback(config.httpListen.host);
+  if (config.requiresClientCertificates && !(isLocal && hasTokens))
+    return 'the web console is read-only without a client certificate, because tls-client-auth is required';
+  if (!isLocal && !hasTokens && (isLoopback(config.listen.host) || !config.insecureListen))
+    return 'the web console is read-only on a non-loopback address; set tokens-file to allow changes';
+  return undefined;
+}

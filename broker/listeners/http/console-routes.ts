@@ -1,20 +1,44 @@
-/** The web console's routes: its static files, its live feed and its read-only JSON API. */
+/** The web console's routes: its static files, its live feed and its JSON API. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { SessionResponse } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClientPool } from '../../observability/console/client-pool.ts';
-import { createGroupsReader } from '../../observability/console/group-pages.ts';
+import type { ConsoleClient } from '../../observability/console/console-client.ts';
+import { createGroupsReader, readGroups } from '../../observability/console/group-pages.ts';
 import type { LiveFeed } from '../../observability/console/live-feed.ts';
+import { actions, type Operation, queries } from '../../observability/console/operations.ts';
 import {
   createRecordPageReader,
   parseRecordsQuery,
 } from '../../observability/console/record-pages.ts';
+import { RequestFields } from '../../observability/console/request-fields.ts';
 import type { Authorizer } from '../../security/authorizer.ts';
 import { parseBearerToken } from '../../security/token-authorizer.ts';
-import { checkConsoleRequest, consoleAccess, httpCredentials } from './access.ts';
-import { type HttpHandler, type HttpServer, requestPath } from './http-server.ts';
-import { closeSignal, sendJson, sendJsonBytes, sendJsonError, sendText } from './responses.ts';
+import {
+  authorizeRead,
+  checkConsoleRequest,
+  consoleAccess,
+  httpCredentials,
+  readOnlyReason,
+  requireSameOrigin,
+} from './access.ts';
+import {
+  actionsPath,
+  type HttpHandler,
+  type HttpServer,
+  requestPath,
+  verifiedSubject,
+} from './http-server.ts';
+import {
+  closeSignal,
+  sendDownload,
+  sendJson,
+  sendJsonBytes,
+  sendJsonError,
+  sendText,
+} from './responses.ts';
 import { sendConsoleFile } from './static-files.ts';
 
 export interface ConsoleRoutesOptions {
@@ -25,10 +49,14 @@ export interface ConsoleRoutesOptions {
   readonly clients: ClientPool;
 }
 
+const maxFormBytes = 1024 * 1024;
+const maxOperations = 16;
+const operationTimeoutMs = 6_000;
+
 export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {
   const { config, clock, authorizer, clients } = options;
   const access = consoleAccess(config);
-  for (const path of ['/', '/dashboard/', '/proto/console/'])
+  for (const path of ['/', '/dashboard/'])
     server.route(path, (request, response) => {
       if (access.kind === 'off') sendText(response, 404, `${access.reason}\n`);
       else sendConsoleFile(requestPath(request), request, response);
@@ -47,20 +75,100 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
     clients.get(parseBearerToken(headers.authorization));
   const readRecords = createRecordPageReader(clock);
   const readGroupsJson = createGroupsReader(clock);
+  const handlerFor = operationHandlers(clock, clientFor);
+  const findGroups = handlerFor((client, fields, { signal }) =>
+    readGroups(client, clock, signal, fields.text('filter')),
+  );
 
+  for (const [name, query] of Object.entries(queries)) apiRoute(`/api/${name}`, handlerFor(query));
+  for (const [name, action] of Object.entries(actions))
+    apiRoute(actionsPath + name, (request, response) => {
+      requireSameOrigin(request);
+      const reason = readOnlyReason(config, verifiedSubject(request));
+      if (reason !== undefined) throw new HighwaterError('PERMISSION_DENIED', reason);
+      return handlerFor(action)(request, response);
+    });
+  apiRoute('/api/session', (request, response) =>
+    sendJson(response, 200, {
+      principal: authorizeRead(authorizer, request.headers).name,
+      readOnlyReason: readOnlyReason(config, verifiedSubject(request)) ?? null,
+    } satisfies SessionResponse),
+  );
+  apiRoute('/api/usage', (_request, response) => sendJson(response, 200, options.feed.usage()));
   apiRoute('/api/live', (request, response) => streamFeed(options, request, response));
   apiRoute('/api/records', async (request, response) => {
     const signal = closeSignal(response);
     const client = await clientFor(request);
-    const query = parseRecordsQuery(new URL(request.url ?? '/', 'http://localhost').searchParams);
+    const query = parseRecordsQuery(queryParams(request));
     sendJson(response, 200, await readRecords(client, query, signal));
   });
   apiRoute('/api/groups', async (request, response) => {
+    if (queryParams(request).has('filter')) return findGroups(request, response);
     const signal = closeSignal(response);
     sendJsonBytes(response, 200, await readGroupsJson(await clientFor(request), signal));
   });
   // A node offers no fault injection. The proxy of `highwater dev` serves this route instead.
   apiRoute('/api/controls', (_request, response) => sendJson(response, 200, { nodes: [] }));
+}
+
+/** Turns operations into handlers that share one limit on requests in flight. */
+function operationHandlers(
+  clock: Clock,
+  clientFor: (request: IncomingMessage) => Promise<ConsoleClient>,
+): (operation: Operation) => HttpHandler {
+  let inFlight = 0;
+  return (operation) => async (request, response) => {
+    if (inFlight >= maxOperations)
+      throw new HighwaterError(
+        'OVERLOADED',
+        `the web console is already handling ${maxOperations} requests; try again`,
+      );
+    inFlight++;
+    const cancel = new AbortController();
+    response.once('close', () => cancel.abort());
+    // Readers have no timeout. Other calls get time to report their own, which says more.
+    const timer = clock.after(operationTimeoutMs + 1_000, () => cancel.abort());
+    try {
+      const isAction = request.method === 'POST';
+      const fields = new RequestFields(isAction ? await readForm(request) : queryParams(request));
+      const result = await operation(await clientFor(request), fields, {
+        timeoutMs: operationTimeoutMs,
+        signal: cancel.signal,
+      });
+      if (Buffer.isBuffer(result)) sendDownload(response, result);
+      else sendJson(response, 200, result ?? {});
+    } catch (caught) {
+      if (!cancel.signal.aborted) throw caught;
+      throw new HighwaterError(
+        'DEADLINE_EXCEEDED',
+        `the cluster did not respond within ${operationTimeoutMs} ms; check the result before you repeat a change`,
+        { cause: caught },
+      );
+    } finally {
+      timer.cancel();
+      inFlight--;
+    }
+  };
+}
+
+function queryParams({ url = '/' }: IncomingMessage): URLSearchParams {
+  return new URL(url, 'http://localhost').searchParams;
+}
+
+/** An oversized body is read and discarded, so that the browser receives the error. */
+async function readForm(request: AsyncIterable<Buffer>): Promise<URLSearchParams> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request) {
+    bytes += chunk.length;
+    if (bytes <= maxFormBytes) chunks.push(chunk);
+  }
+  if (bytes > maxFormBytes)
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `the form has ${bytes} bytes, but the limit is ${maxFormBytes}; use the command line for larger records`,
+    );
+  return new URLSearchParams(Buffer.concat(chunks).toString());
 }
 
 /** Streams server-sent events until the browser disconnects or its permissions change. */

@@ -1,5 +1,5 @@
 /**
- * A minimal read-only HTTP(S) server with routing and connection limits. A failing handler is
+ * A minimal HTTP(S) server with routing and connection limits. A failing handler is
  * logged and produces a 500 response; it never crashes the node.
  */
 
@@ -61,6 +61,9 @@ const serverOptions: ServerOptions = {
   connectionsCheckingInterval: 2_500,
   maxHeaderSize: 16_384,
 };
+
+/** Routes with this prefix accept only POST. All others accept only GET and HEAD. */
+export const actionsPath = '/api/actions/';
 
 /** A connection that queues more requests than this is closed. */
 const maxPipelinedRequests = 32;
@@ -175,8 +178,9 @@ async function dispatch(
 ): Promise<void> {
   const path = requestPath(request);
   const handler = findHandler(routes, path);
-  if (request.method !== 'GET' && request.method !== 'HEAD')
-    return sendText(response, 405, 'method not allowed: use GET or HEAD\n');
+  const methods = path.startsWith(actionsPath) ? ['POST'] : ['GET', 'HEAD'];
+  if (!methods.includes(request.method ?? ''))
+    return sendText(response, 405, `method not allowed: use ${methods.join(' or ')}\n`);
   if (handler === undefined) return sendText(response, 404, 'not found\n');
   try {
     await handler(request, response);

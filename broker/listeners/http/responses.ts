@@ -2,6 +2,14 @@
 import type { ServerResponse } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 
+/** API responses hold record contents, so they must not be cached, rendered or embedded. */
+export const apiHeaders = {
+  'cache-control': 'no-store',
+  'x-content-type-options': 'nosniff',
+  'content-security-policy': "default-src 'none'; sandbox",
+  'cross-origin-resource-policy': 'same-origin',
+};
+
 export function sendText(response: ServerResponse, status: number, text: string): void {
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(text);
 }
@@ -15,8 +23,7 @@ export function sendJsonBytes(response: ServerResponse, status: number, json: Bu
   response
     .writeHead(status, {
       'content-type': 'application/json; charset=utf-8',
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
+      ...apiHeaders,
     })
     .end(json);
 }
@@ -31,7 +38,8 @@ export function sendJsonError(response: ServerResponse, caught: unknown): void {
 export function toHttpStatus(error: HighwaterError): number {
   if (error.code === 'UNAUTHENTICATED') return 401;
   if (error.code === 'PERMISSION_DENIED') return 403;
-  if (error.code === 'UNKNOWN_TOPIC' || error.code === 'UNKNOWN_PARTITION') return 404;
+  if (/^UNKNOWN_(TOPIC|PARTITION|GROUP|BROKER)$/.test(error.code)) return 404;
+  if (error.code === 'TOPIC_EXISTS') return 409;
   return error.code.startsWith('INVALID') ? 400 : 503;
 }
 
@@ -40,4 +48,15 @@ export function closeSignal(response: ServerResponse): AbortSignal {
   const closed = new AbortController();
   response.once('close', () => closed.abort());
   return closed.signal;
+}
+
+/** Sends untrusted bytes, which a browser must never interpret. */
+export function sendDownload(response: ServerResponse, bytes: Buffer): void {
+  response
+    .writeHead(200, {
+      ...apiHeaders,
+      'content-type': 'application/octet-stream',
+      'content-disposition': 'attachment',
+    })
+    .end(bytes);
 }

@@ -1,12 +1,11 @@
 /**
- * Serves the web console's assets: page, styles, compiled modules and chart library. They are read
+ * Serves the web console's bundled page, script and styles. They are read
  * into memory once, so no request path ever reaches the file system.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createRequire } from 'node:module';
-import { dirname, extname, join } from 'node:path';
+import { extname, join } from 'node:path';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { sendText } from './responses.ts';
 
@@ -32,6 +31,7 @@ const contentSecurityPolicy = [
   "connect-src 'self'",
   "base-uri 'none'",
   "form-action 'none'",
+  "require-trusted-types-for 'script'",
   "frame-ancestors 'none'",
 ].join('; ');
 
@@ -72,28 +72,11 @@ export function sendConsoleFile(
 }
 
 function readFiles(): ReadonlyMap<string, StaticFile> {
-  const pages = packagePath('client/console');
-  const modules = packagePath('dist/client/console');
-  const shared = packagePath('dist/proto/console');
-  const charts = dirname(createRequire(import.meta.url).resolve('uplot'));
-  const files = new Map<string, StaticFile>();
-  for (const name of listFiles(pages, ['.html', '.css', '.svg']))
-    files.set(`/dashboard/${name}`, loadFile(join(pages, name)));
-  for (const name of listFiles(modules, ['.js']))
-    files.set(`/dashboard/${name}`, loadFile(join(modules, name)));
-  // The console imports the modules that it shares with the node by relative path.
-  for (const name of listFiles(shared, ['.js']))
-    files.set(`/proto/console/${name}`, loadFile(join(shared, name)));
-  for (const name of ['uPlot.iife.min.js', 'uPlot.min.css'])
-    files.set(`/dashboard/vendor/${name}`, loadFile(join(charts, name)));
-  return files;
-}
-
-function listFiles(directory: string, extensions: readonly string[]): string[] {
-  if (!existsSync(directory)) return [];
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => extensions.includes(extname(name)))
-    .map((name) => name.replaceAll('\\', '/'));
+  const directory = packagePath('dist/client/console');
+  const names = ['index.html', 'app.js', 'app.css', 'icon.svg'].filter((name) =>
+    existsSync(join(directory, name)),
+  );
+  return new Map(names.map((name) => [`/dashboard/${name}`, loadFile(join(directory, name))]));
 }
 
 function loadFile(path: string): StaticFile {

@@ -3,7 +3,7 @@
  * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
  * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
  */
-import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 
@@ -59,3 +59,19 @@ for (const name of Object.keys(libraries))
     packagePath(`dist/commonjs/${name}.cjs`),
     `module.exports = require('./library.cjs').${name}();\n`,
   );
+
+// The web console includes its libraries, so it must carry their licences.
+const licences = ['preact', 'uplot'].map(
+  (name) => `/*! ${name}\n${readFileSync(packagePath(`node_modules/${name}/LICENSE`), 'utf8')}*/`,
+);
+await build({
+  absWorkingDir: packagePath('client/console'),
+  entryPoints: ['app.tsx', 'app.css', 'index.html', 'icon.svg'],
+  outdir: packagePath('dist/client/console'),
+  loader: { '.html': 'copy', '.svg': 'copy' },
+  banner: { js: licences.join('\n') },
+  bundle: true,
+  minify: true,
+  format: 'esm',
+  target: 'es2022',
+});

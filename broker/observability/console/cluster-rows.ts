@@ -4,6 +4,7 @@
  * even with many partitions.
  */
 import type {
+  BrokerUsage,
   NodeRow,
   NodeStats,
   PartitionRow,
@@ -223,4 +224,24 @@ function toNodeStats(report: ReadTelemetryResponse): NodeStats {
     fetchedBytes: traffic?.fetchedBytes ?? 0,
     produceMs: traffic?.produceMs ?? [],
   };
+}
+
+/** Telemetry that is older than this is left out of the usage report. */
+const maxUsageAgeMs = 5_000;
+
+/** Returns each responding broker's disk use and traffic by topic. */
+export function usageRows(sample: ClusterSample): BrokerUsage[] {
+  return [...sample.image.brokers.keys()].flatMap((node) => {
+    const telemetry = sample.telemetry(node);
+    if (telemetry === undefined || sample.nowMs - telemetry.receivedAt > maxUsageAgeMs) return [];
+    const { report, receivedAt } = telemetry;
+    const topics = report.topics.map(({ topicId, sizes, traffic }) => ({
+      topic: sample.image.topics.get(topicId)?.name ?? topicId,
+      sizeBytes: sizes.reduce((sum, size) => sum + size, 0),
+      recordsIn: traffic?.producedRecords ?? 0,
+      bytesIn: traffic?.producedBytes ?? 0,
+      bytesOut: traffic?.fetchedBytes ?? 0,
+    }));
+    return [{ node, sampledMs: receivedAt, diskFreeBytes: report.diskFreeBytes, topics }];
+  });
 }

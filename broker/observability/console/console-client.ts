@@ -1,22 +1,65 @@
 /**
- * The read-only subset of the client API that the web console needs, for records and groups that
- * live on other brokers. The real client satisfies it structurally and `broker/main` supplies one,
- * so this layer does not depend on `client/`.
+ * The subset of the client API that the web console needs. The real client satisfies it
+ * structurally and `broker/main` supplies one, so this layer does not depend on `client/`.
  */
-import type { GroupView } from '../../../proto/console/messages.ts';
+import type { GroupView, ReassignmentView, SettingView } from '../../../proto/console/messages.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 export interface ConsoleClient {
   readonly admin: {
     describeCluster(options: ConsoleCallOptions): Promise<{ readonly partitions: number }>;
+    describeTopic(name: string, options: ConsoleCallOptions): Promise<Configured>;
+    describeBroker(node: number, options: ConsoleCallOptions): Promise<Configured>;
+    reassignments(options: ConsoleCallOptions): Promise<readonly ReassignmentView[]>;
+    createTopic(spec: TopicSpec, options: ConsoleCallOptions): Promise<unknown>;
+    alterTopic(
+      name: string,
+      config: Record<string, string | undefined>,
+      options: ConsoleCallOptions,
+    ): Promise<void>;
+    addPartitions(name: string, partitions: number, options: ConsoleCallOptions): Promise<void>;
+    deleteTopic(name: string, options: ConsoleCallOptions): Promise<void>;
+    drain(node: number, options: ConsoleCallOptions & { undo?: boolean }): Promise<unknown>;
   };
   readonly groups: {
+    delete(group: string, options: ConsoleCallOptions): Promise<void>;
+    reset(
+      group: string,
+      reset: { topic: string; partition?: number; to: LogPosition; dryRun: boolean },
+      options: ConsoleCallOptions,
+    ): Promise<readonly { partition: number; from: bigint | undefined; to: bigint }[]>;
     list(options: ConsoleCallOptions): Promise<readonly { readonly group: string }[]>;
     describe(group: string, options: ConsoleCallOptions): Promise<ConsoleGroup>;
   };
   reader(options: ConsoleReaderOptions): { batches(): AsyncIterable<ConsoleBatch> };
+  producer(options: { deliveryTimeoutMs: number; closeTimeoutMs: number }): {
+    send(
+      record: ConsoleRecord,
+      options: { signal: AbortSignal },
+    ): Promise<{ partition: number; offset: bigint | undefined }>;
+    close(): Promise<void>;
+  };
   close(): Promise<void>;
+}
+
+interface Configured {
+  readonly settings: readonly SettingView[];
+}
+
+interface TopicSpec {
+  readonly name: string;
+  readonly partitions: number;
+  readonly replicationFactor?: number;
+  readonly config: Readonly<Record<string, string>>;
+}
+
+export interface ConsoleRecord {
+  readonly topic: string;
+  readonly partition?: number;
+  readonly key: Buffer | string | null;
+  readonly value: Buffer | string | null;
+  readonly headers: readonly (readonly [string, Buffer | string | null])[];
 }
 
 export interface ConsoleCallOptions {
@@ -36,7 +79,13 @@ export interface ConsoleGroup extends Omit<GroupView, 'partitions'> {
   }[];
 }
 
-export type PageStart = 'earliest' | { readonly last: number } | { readonly offset: bigint };
+export type LogPosition =
+  | 'earliest'
+  | 'latest'
+  | { readonly offset: bigint }
+  | { readonly timestamp: number };
+
+export type PageStart = LogPosition | { readonly last: number };
 
 interface ConsoleReaderOptions {
   readonly topic: string;

@@ -5,7 +5,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleGroup } from './console-client.ts';
 
-/** Maximum groups per response. Use the CLI to see more. */
+/** Maximum groups per response. A filter finds the others. */
 const maxGroups = 50;
 /**
  * No more groups are described once the response has this many partitions. Decoding and re-encoding
@@ -65,17 +65,19 @@ function startRead(client: ConsoleClient, clock: Clock): InFlightRead {
   return { json, controller, waiters: 0 };
 }
 
-/** Lists all groups and describes as many as the size and time limits allow. */
+/** Lists the groups whose name contains `filter`, and describes as many as the limits allow. */
 export async function readGroups(
   client: ConsoleClient,
   clock: Clock,
   signal: AbortSignal,
+  filter = '',
 ): Promise<GroupsResponse> {
   const options = { timeoutMs, signal };
-  const [list, { partitions }] = await Promise.all([
+  const [all, { partitions }] = await Promise.all([
     client.groups.list(options),
     client.admin.describeCluster(options),
   ]);
+  const list = all.filter(({ group }) => group.toLowerCase().includes(filter.toLowerCase()));
   const first = list.slice(0, maxGroups);
   // Assume the worst case, in which every group consumes every partition.
   const concurrency = Math.ceil(maxRows / Math.max(1, partitions));
@@ -107,11 +109,16 @@ async function describe(
   }
 }
 
-function toGroupView({ group, state, members, partitions }: ConsoleGroup): GroupView {
+export function toGroupView({ group, state, members, partitions }: ConsoleGroup): GroupView {
   return {
     group,
     state,
-    members: members.map(({ member, held }) => ({ member, held })),
+    members: members.map(({ member, clientId, clientHost, held }) => ({
+      member,
+      clientId,
+      clientHost,
+      held,
+    })),
     partitions: partitions.map((row) => ({
       topic: row.topic,
       partition: row.partition,

@@ -2,13 +2,13 @@
  * Pushes cluster state to browsers as server-sent events. A few times a second, the changes are
  * encoded once and sent to every subscriber. With no subscribers, the feed does no work.
  */
-import type { FeedMessage, StateMessage } from '../../../proto/console/messages.ts';
+import type { FeedMessage, StateMessage, UsageResponse } from '../../../proto/console/messages.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
 import type { ClusterStatus } from '../node-view.ts';
-import { ClusterRows, type ClusterSample } from './cluster-rows.ts';
+import { ClusterRows, type ClusterSample, usageRows } from './cluster-rows.ts';
 import type { EventFollower } from './event-follower.ts';
 import type { PeerTelemetry } from './telemetry.ts';
 
@@ -35,6 +35,10 @@ const maxClients = 32;
 const tickMs = 250;
 /** After an update with more rows than this, the next tick comes twice as late. */
 const largeUpdateRows = 3_000;
+/** Each tick visits every replica, so large clusters tick less often. */
+const replicasPerTickMs = 6;
+/** Browsers show a node as silent once its report is 1.5 s old. */
+const maxTickMs = 1_000;
 /** Per browser: enough for a snapshot of a few thousand partitions plus a few deltas. */
 const maxUnsentBytes = 4 * 1024 * 1024;
 const stallTimeoutMs = 30_000;
@@ -51,6 +55,11 @@ export class LiveFeed {
 
   get hasCapacity(): boolean {
     return this.#clients.size < maxClients;
+  }
+
+  /** Reuses the feed's telemetry, so it is empty unless a browser is subscribed. */
+  usage(): UsageResponse {
+    return { brokers: usageRows(this.#sample()) };
   }
 
   /** Adds a browser and returns a function that removes it. */
@@ -89,7 +98,12 @@ export class LiveFeed {
     telemetry.poll(peerAddresses(image));
     void events.poll();
     const rows = delta.replicas.length + delta.partitions.length;
-    this.#timer = clock.after(rows > largeUpdateRows ? tickMs * 2 : tickMs, () => this.#tick());
+    const replicas = delta.nodes.reduce((sum, node) => sum + node.replicas, 0);
+    const delayMs = Math.max(
+      rows > largeUpdateRows ? tickMs * 2 : tickMs,
+      Math.min(maxTickMs, Math.round(replicas / replicasPerTickMs)),
+    );
+    this.#timer = clock.after(delayMs, () => this.#tick());
   }
 
   #broadcast(sample: ClusterSample, delta: StateMessage): void {

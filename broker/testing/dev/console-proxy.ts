@@ -2,9 +2,6 @@
  * The web console of `highwater dev`: one loopback address that keeps working while nodes are
  * killed and restarted. It proxies API requests to a live node, or to the one that the user
  * selected, and executes the console's fault-injection buttons.
- *
- * To prevent cross-site request forgery, an action must be a same-origin POST with a custom header.
- * Another site would need a CORS preflight to send that header, and none is ever granted.
  */
 import {
   createServer,
@@ -13,12 +10,14 @@ import {
   type ServerResponse,
 } from 'node:http';
 import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
+import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireLoopbackHost } from '../../listeners/http/access.ts';
-import { serializePerConnection } from '../../listeners/http/http-server.ts';
-import { sendJson, sendJsonError } from '../../listeners/http/responses.ts';
+import { requireLoopbackHost, requireSameOrigin } from '../../listeners/http/access.ts';
+import { actionsPath, serializePerConnection } from '../../listeners/http/http-server.ts';
+import { apiHeaders, sendJson, sendJsonError } from '../../listeners/http/responses.ts';
 import { sendConsoleFile } from '../../listeners/http/static-files.ts';
 import type { ClusterControl } from './cluster-control.ts';
+import { SampleTraffic } from './sample-traffic.ts';
 
 export interface ConsoleProxy {
   /** `http://127.0.0.1:port` */
@@ -35,18 +34,19 @@ const actions: readonly NodeAction[] = [
   'heal',
   'restart',
 ];
-const proxiedPaths: readonly string[] = ['/api/live', '/api/records', '/api/groups'];
 
-/** Listens on loopback. Port 0 picks a free port. */
+/** Listens on loopback. Port 0 picks a free port. With `brokers`, it offers sample traffic. */
 export async function startConsoleProxy(
   control: ClusterControl,
   port: number,
+  brokers?: readonly string[],
 ): Promise<ConsoleProxy> {
   const relay = new NodeRelay(control);
+  const sample = brokers && new SampleTraffic(brokers);
   // A pipelined response gets no close event while it is queued, and would leak its upstream
   // stream.
   const listener = serializePerConnection((request, response) => {
-    handleRequest(control, relay, request, response).catch((error: unknown) =>
+    handleRequest(control, relay, sample, request, response).catch((error: unknown) =>
       sendJsonError(response, error),
     );
   });
@@ -60,36 +60,45 @@ export async function startConsoleProxy(
   });
   return {
     address: `http://127.0.0.1:${bound}`,
-    close: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve());
-        server.closeAllConnections();
-      }),
+    async close() {
+      const closed = new Promise((resolve) => server.close(resolve));
+      server.closeAllConnections();
+      await Promise.all([closed, sample?.stop()]);
+    },
   };
 }
 
 async function handleRequest(
   control: ClusterControl,
   relay: NodeRelay,
+  sample: SampleTraffic | undefined,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const { headers, method } = request;
   requireLoopbackHost(headers.host);
   const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
-  if (method === 'POST') {
-    checkOrigin(request);
+  if (method === 'POST') requireSameOrigin(request);
+  if (method === 'POST' && sample !== undefined && pathname.startsWith('/api/sample/')) {
+    await controlSample(sample, pathname.slice('/api/sample/'.length));
+    return sendJson(response, 200, {});
+  }
+  if (method === 'POST' && !pathname.startsWith(actionsPath)) {
     const { id, action } = parseAction(pathname);
     if (action === 'kill' || action === 'pause') relay.failOverFrom(id);
     await control.act(id, action);
     return sendJson(response, 200, {});
   }
   if (pathname === '/api/controls')
-    return sendJson(response, 200, { nodes: control.nodes() } satisfies ControlsResponse);
-  if (proxiedPaths.includes(pathname)) {
+    return sendJson(response, 200, {
+      nodes: control.nodes(),
+      sample: sample?.view,
+    } satisfies ControlsResponse);
+  if (pathname.startsWith('/api/')) {
     const via = searchParams.get('via');
     const upstream = {
-      method: method === 'HEAD' ? method : 'GET',
+      method: method === 'HEAD' || method === 'POST' ? method : 'GET',
+      body: request,
       // Forward the parsed path. The raw one, appended to a node's address, could name another
       // host.
       path: pathname + search,
@@ -100,15 +109,15 @@ async function handleRequest(
   sendConsoleFile(pathname, request, response);
 }
 
-function checkOrigin({ headers }: IncomingMessage): void {
-  const isSameOrigin =
-    headers['x-highwater-control'] === '1' &&
-    (headers.origin === undefined || headers.origin === `http://${headers.host ?? ''}`);
-  if (!isSameOrigin)
-    throw new HighwaterError(
-      'PERMISSION_DENIED',
-      "node actions are only accepted from the web console's own page",
-    );
+/** The command is `stop`, or the acks level to start with. */
+function controlSample(sample: SampleTraffic, command: string): Promise<void> {
+  if (command === 'stop') return sample.stop();
+  const acks = acksLevels.find((level) => level === command);
+  if (acks !== undefined) return sample.start(acks);
+  throw new HighwaterError(
+    'INVALID_REQUEST',
+    `invalid acks "${command}": expected ${acksLevels.join(', ')}`,
+  );
 }
 
 function parseAction(path: string): { readonly id: number; readonly action: NodeAction } {
@@ -123,7 +132,8 @@ interface ProxiedRequest {
   /**
    * HEAD must be forwarded as HEAD: its response is sent on end, and a GET of the feed never ends.
    */
-  readonly method: 'GET' | 'HEAD';
+  readonly method: 'GET' | 'HEAD' | 'POST';
+  readonly body: IncomingMessage;
   /** Includes the query string. */
   readonly path: string;
   readonly authorization: string | undefined;
@@ -165,6 +175,11 @@ class NodeRelay {
     for (const id of chosen === undefined ? order : [chosen]) {
       const nodeResponse = await this.#send(id, request, closed.signal);
       if (closed.signal.aborted) return;
+      if (nodeResponse === undefined && request.method === 'POST')
+        throw new HighwaterError(
+          'CONNECTION_LOST',
+          `node ${id} did not respond; check the result before you repeat the change`,
+        );
       if (nodeResponse === undefined) continue;
       this.#pipe({ node: id, isChosen: chosen !== undefined }, nodeResponse, response);
       return;
@@ -184,14 +199,17 @@ class NodeRelay {
 
   #send(
     id: number,
-    { method, path, authorization }: ProxiedRequest,
+    { method, path, authorization, body }: ProxiedRequest,
     signal: AbortSignal,
   ): Promise<IncomingMessage | undefined> {
     const isLive = path.startsWith('/api/live');
     return new Promise((resolve) => {
       const upstream = openRequest(`http://${this.#control.http(id)}${path}`, {
         method,
-        headers: authorization === undefined ? {} : { authorization },
+        headers: {
+          'x-highwater-control': '1',
+          ...(authorization !== undefined && { authorization }),
+        },
         signal,
       });
       const timer = setTimeout(() => upstream.destroy(), isLive ? feedTimeoutMs : apiTimeoutMs);
@@ -203,7 +221,8 @@ class NodeRelay {
         clearTimeout(timer);
         resolve(undefined);
       });
-      upstream.end();
+      if (method === 'POST') body.pipe(upstream);
+      else upstream.end();
     });
   }
 
@@ -230,8 +249,7 @@ class NodeRelay {
     const { 'content-type': type = 'application/json' } = nodeResponse.headers;
     response.writeHead(nodeResponse.statusCode ?? 502, {
       'content-type': type,
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
+      ...apiHeaders,
     });
     nodeResponse.pipe(response);
   }

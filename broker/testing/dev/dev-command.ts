@@ -49,15 +49,16 @@ async function runInProcess(context: CommandContext): Promise<number> {
   const startMs = performance.now();
   await using cluster = await startInProcess(context);
   if (cluster === undefined) return exitCodes.ok;
-  const proxy = await startConsoleProxy(new InProcessControl(cluster), cluster.frontPort).catch(
-    (caught: unknown) => {
-      const data = context.option('data');
-      throw (
-        portInUseError(caught, data === undefined ? 'a temporary directory' : resolve(data)) ??
-        caught
-      );
-    },
-  );
+  const proxy = await startConsoleProxy(
+    new InProcessControl(cluster),
+    cluster.frontPort,
+    cluster.brokers,
+  ).catch((caught: unknown) => {
+    const data = context.option('data');
+    throw (
+      portInUseError(caught, data === undefined ? 'a temporary directory' : resolve(data)) ?? caught
+    );
+  });
   printBanner(context.output, {
     dashboard: proxy.address,
     brokers: cluster.brokers,
@@ -129,7 +130,11 @@ async function serveProcesses(
   );
   const first = await Promise.race([...nodes.map(whenExited), whenAborted(signal), ready]);
   if (first !== 'ready') return reportStartFailure(output, first);
-  const proxy = await startConsoleProxy(new ProcessControl(nodes, network), layout.consolePort);
+  const proxy = await startConsoleProxy(
+    new ProcessControl(nodes, network),
+    layout.consolePort,
+    layout.nodes.map((node) => node.grpc),
+  );
   printBanner(output, {
     dashboard: proxy.address,
     brokers: layout.nodes.map((node) => node.grpc),
@@ -201,7 +206,9 @@ function printBanner(output: Output, { dashboard, brokers, ms }: Banner): void {
   output.print(`  seq 1 1000 | npx highwater produce orders${brokersFlag}`);
   output.print(`  npx highwater consume orders --from earliest${brokersFlag}`);
   output.print('');
-  output.print('Then kill a node from the web console. Press Ctrl-C to stop the cluster.');
+  output.print(
+    'Or start sample traffic in the web console, and kill a node. Press Ctrl-C to stop the cluster.',
+  );
   if (output.isJson) output.value({ dashboard, brokers });
 }
 

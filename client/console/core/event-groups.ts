@@ -56,7 +56,7 @@ export function eventTone({ kind, evidence }: EventRow): EventTone {
   if (kind.endsWith('-elected')) return 'election';
   if (/(shrunk|fenced|removed|opened|lost|halted)$/.test(kind) && !kind.endsWith('unfenced'))
     return 'loss';
-  return /(expanded|unfenced|registered|elected)$/.test(kind) ? 'recovery' : 'fact';
+  return /(expanded|unfenced|registered|elected|restored)$/.test(kind) ? 'recovery' : 'fact';
 }
 
 /**

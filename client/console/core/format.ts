@@ -42,3 +42,12 @@ export function formatGroupLag(lags: readonly (string | null)[]): string {
 function roundForDisplay(value: number): string {
   return value < 10 ? value.toFixed(1) : String(Math.round(value));
 }
+
+export function formatByteRate(bytesPerSecond: number): string {
+  return `${formatBytes(bytesPerSecond)}/s`;
+}
+
+/** Formats a value, or returns a dash if it is unknown. */
+export function formatKnown(value: number | undefined, format: (value: number) => string): string {
+  return value === undefined ? '–' : format(value);
+}

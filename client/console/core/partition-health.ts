@@ -58,8 +58,13 @@ export const roleLabels: Readonly<Record<ReplicaRole, string>> = {
   out: 'out of sync',
 };
 
-export function countHealth(state: ClusterState): Record<Health, number> {
+export function countHealth(partitions: readonly PartitionView[]): Record<Health, number> {
   const counts = { leaderless: 0, 'under-min-isr': 0, 'under-replicated': 0, 'in-sync': 0 };
-  for (const view of state.ordered) counts[partitionHealth(view)]++;
+  for (const view of partitions) counts[partitionHealth(view)]++;
   return counts;
+}
+
+/** Without a quorum nothing can fence a dead broker, so the metadata keeps looking healthy. */
+export function hasQuorum({ revision, isStale, controller }: ClusterState): boolean {
+  return revision > 0 && !isStale && controller !== null;
 }

@@ -72,6 +72,6 @@ export function sampleRates(meter: RateMeter, nodes: readonly NodeRow[], wallMs:
   return true;
 }
 
-function counterDelta(current: number, previous: number): number {
+export function counterDelta(current: number, previous: number): number {
   return current >= previous ? current - previous : current;
 }

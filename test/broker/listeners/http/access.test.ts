@@ -7,6 +7,7 @@ import {
   authorizeRead,
   consoleAccess,
   isLoopbackHost,
+  readOnlyReason,
 } from '../../../../broker/listeners/http/access.ts';
 import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
@@ -109,3 +110,18 @@ function statusForHost(host: string, url: string): Promise<number | undefined> {
     get(url, { headers: { host } }, (response) => resolve(response.resume().statusCode));
   });
 }
+
+describe('readOnlyReason', () => {
+  const local = createNodeConfig({});
+  const open = { host: '0.0.0.0', port: 1 };
+
+  it.each([
+    ['loopback', {}, false],
+    ['an insecure cluster', { httpListen: open, listen: open, insecureListen: true }, false],
+    ['a public console with tokens', { httpListen: open, tokensFile: 't' }, false],
+    ['a public console of a loopback broker', { httpListen: open, insecureListen: true }, true],
+    ['a node that requires certificates', { requiresClientCertificates: true }, true],
+  ])('allows no more than the client listener on %s', (_, settings, isReadOnly) => {
+    expect(readOnlyReason({ ...local, ...settings }, undefined) !== undefined).toBe(isReadOnly);
+  });
+});

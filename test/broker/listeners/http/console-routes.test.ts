@@ -1,5 +1,5 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { get } from 'node:http';
+import { get, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -102,5 +102,35 @@ describe('web console API', () => {
     expect(await firstState(address, ({ controller }) => controller === null)).toMatchObject({
       isStale: true,
     });
+  });
+});
+
+describe('web console actions', () => {
+  it('rejects forged, rebound, oversized and malformed requests', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const own = { 'x-highwater-control': '1' };
+    const send = (
+      headers: Record<string, string>,
+      body = 'topic=a&partitions=1',
+      method = 'POST',
+    ) =>
+      new Promise((resolve, reject) => {
+        request(
+          `http://${cluster.dashboards[0]}/api/actions/create-topic`,
+          { method, headers },
+          (response) => resolve(response.resume().statusCode),
+        )
+          .on('error', reject)
+          .end(body);
+      });
+    expect(await send({})).toBe(403);
+    expect(await send({ ...own, origin: 'http://evil.test' })).toBe(403);
+    expect(await send({ ...own, 'sec-fetch-site': 'same-site' })).toBe(403);
+    expect(await send({ ...own, host: 'evil.test', origin: 'http://evil.test' })).toBe(403);
+    expect(await send(own, '', 'GET')).toBe(405);
+    expect(await send(own, '', 'OPTIONS')).toBe(405);
+    expect(await send(own, 'topic=a&partitions=-1')).toBe(400);
+    expect(await send(own, `topic=a&partitions=1&x=${'x'.repeat(2 ** 20)}`)).toBe(400);
+    expect(await send(own)).toBe(200);
   });
 });

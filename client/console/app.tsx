@@ -1,0 +1,194 @@
+/** The web console's entry point: the navigation, the top bar and the page for the current URL. */
+import { render } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { hasToken, saveToken } from './api.ts';
+import { ConnectionBanner, SignIn } from './components/connection.tsx';
+import { Empty, Loading, Page, Pill } from './components/layout.tsx';
+import { BrokerPage, BrokersPage } from './pages/brokers.tsx';
+import { GroupPage, GroupsPage } from './pages/groups.tsx';
+import { OverviewPage } from './pages/overview.tsx';
+import { PartitionPage } from './pages/partition.tsx';
+import { TimelinePage } from './pages/timeline.tsx';
+import { TopicPage } from './pages/topic.tsx';
+import { TopicsPage } from './pages/topics.tsx';
+import { currentRoute, href } from './route.ts';
+import { store } from './store.ts';
+
+/** A section links to its first route, and is highlighted for all of them. */
+const sections = [
+  { label: 'Overview', kinds: [''], icon: 'M3 3h6v8H3zM13 3h6v4h-6zM3 15h6v4H3zM13 11h6v8h-6z' },
+  {
+    label: 'Topics',
+    kinds: ['topics', 'records', 'partition'],
+    icon: 'M3 7l8-4 8 4-8 4zM3 11l8 4 8-4M3 15l8 4 8-4',
+  },
+  {
+    label: 'Groups',
+    kinds: ['groups'],
+    icon: 'M8 3h6v5H8zM2 15h6v4H2zM14 15h6v4h-6zM11 8v3M5 15v-4h12v4',
+  },
+  { label: 'Brokers', kinds: ['brokers'], icon: 'M3 3h16v6H3zM3 13h16v6H3zM6 6h1M6 16h1' },
+  { label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
+];
+
+function RoutedPage() {
+  const { kind, name, detail } = currentRoute();
+  if (store.feed.kind === 'lost' && store.feed.status === 401) return <SignIn />;
+  if (store.cluster.wallMs === 0) return <Loading />;
+  switch (kind) {
+    case '':
+      return <OverviewPage />;
+    case 'topics':
+      return name === '' ? (
+        <TopicsPage />
+      ) : (
+        <TopicPage topic={name} tab={detail || 'records'} partition="" />
+      );
+    case 'records':
+      return name === '' ? (
+        <TopicsPage />
+      ) : (
+        <TopicPage topic={name} tab="records" partition={detail} />
+      );
+    case 'partition':
+      return <PartitionPage topic={name} partition={Number(detail)} />;
+    case 'groups':
+      return name === '' ? <GroupsPage /> : <GroupPage group={name} />;
+    case 'brokers':
+      return name === '' ? <BrokersPage /> : <BrokerPage id={Number(name)} />;
+    case 'timeline':
+      return <TimelinePage />;
+    default:
+      return (
+        <Page title="Page not found">
+          <Empty>There is no page at this address.</Empty>
+        </Page>
+      );
+  }
+}
+
+function App() {
+  const { kind, path } = currentRoute();
+  return (
+    <>
+      <button type="button" class="skip" onClick={focusMain}>
+        Skip to content
+      </button>
+      <aside class="sidebar">
+        <a class="brand" href="#/">
+          <img src="/dashboard/icon.svg" alt="" width="26" height="26" /> Highwater
+        </a>
+        <nav aria-label="Sections">
+          {sections.map(({ label, kinds, icon }) => (
+            <a
+              key={label}
+              href={href(kinds[0] ?? '')}
+              aria-current={kinds.includes(kind) ? 'page' : undefined}
+            >
+              <svg viewBox="0 0 22 22" aria-hidden="true">
+                <path d={icon} />
+              </svg>
+              {label}
+            </a>
+          ))}
+        </nav>
+      </aside>
+      <div class="content">
+        <TopBar />
+        <div id="banner" role="status">
+          <ConnectionBanner />
+        </div>
+        <main tabIndex={-1}>
+          <RoutedPage key={path} />
+        </main>
+      </div>
+      <div role="status">{store.notice !== '' && <p class="notice">{store.notice}</p>}</div>
+    </>
+  );
+}
+
+function TopBar() {
+  const { feed, cluster, controls, session } = store;
+  const labels = {
+    live: `live from node ${cluster.node}`,
+    connecting: 'connecting',
+    lost: 'disconnected',
+  };
+  const signOut = (): void => {
+    saveToken(undefined);
+    location.reload();
+  };
+  return (
+    <header class="top">
+      <span class="live" role="status" data-condition={feed.kind}>
+        {labels[feed.kind]}
+      </span>
+      {session?.readOnlyReason && (
+        <span title={session.readOnlyReason}>
+          <Pill>Read-only</Pill>
+        </span>
+      )}
+      {controls.nodes.length > 0 && (
+        <select
+          class="plain"
+          aria-label="Node to view the cluster from"
+          onChange={(event) => store.viewFrom(event.currentTarget.value)}
+        >
+          <option value="">View from any node</option>
+          {controls.nodes.map(({ id }) => (
+            <option key={id} value={id}>
+              View from node {id}
+            </option>
+          ))}
+        </select>
+      )}
+      <ThemeButton />
+      {hasToken() && (
+        <button type="button" class="plain" onClick={signOut}>
+          Sign out {session?.principal}
+        </button>
+      )}
+    </header>
+  );
+}
+
+const themes = ['system', 'light', 'dark'];
+const themeKey = 'highwater-theme';
+
+function ThemeButton() {
+  const [theme, setTheme] = useState(() => localStorage.getItem(themeKey) ?? 'system');
+  useLayoutEffect(() => {
+    document.documentElement.dataset['theme'] = theme;
+    localStorage.setItem(themeKey, theme);
+  }, [theme]);
+  const next = themes[themes.indexOf(theme) + 1] ?? 'system';
+  return (
+    <button type="button" class="plain" onClick={() => setTheme(next)}>
+      Theme: {theme}
+    </button>
+  );
+}
+
+function focusMain(): void {
+  document.querySelector('main')?.focus({ preventScroll: true });
+}
+
+let shownPath = currentRoute().path;
+let frame = 0;
+
+function draw(): void {
+  render(<App />, document.querySelector('#app') ?? document.body);
+  const { path } = currentRoute();
+  if (path === shownPath) return;
+  shownPath = path;
+  scrollTo(0, 0);
+  focusMain();
+}
+
+addEventListener('hashchange', draw);
+// Browsers pause animation frames in hidden tabs, so those render only when shown again.
+store.start(() => {
+  cancelAnimationFrame(frame);
+  frame = requestAnimationFrame(draw);
+});
+draw();

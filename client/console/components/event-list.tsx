@@ -1,0 +1,75 @@
+/** A list of cluster events, newest first, with expandable details. */
+import { Fragment } from 'preact';
+import type { EventRow } from '../../../proto/console/messages.ts';
+import {
+  type EventGroup,
+  eventTone,
+  formatEventKind,
+  formatEventReason,
+  groupEvents,
+} from '../core/event-groups.ts';
+import { formatTime } from '../format-time.ts';
+import { Empty } from './layout.tsx';
+
+/** Icons, so that meaning does not depend on colour alone. */
+const icons = { election: '★', loss: '▼', recovery: '▲', warning: '!', fact: '·' } as const;
+
+export function EventList({
+  events,
+  maxGroups = 60,
+}: {
+  readonly events: readonly EventRow[];
+  readonly maxGroups?: number;
+}) {
+  if (events.length === 0) return <Empty>No events.</Empty>;
+  return (
+    <ol class="events" aria-label="Events, newest first">
+      {groupEvents(events, maxGroups).map((group) => (
+        <EventItem key={`${group.last.wallMs}/${group.last.sequence}`} {...group} />
+      ))}
+    </ol>
+  );
+}
+
+function EventItem({ last, count, subjects }: EventGroup) {
+  const tone = eventTone(last);
+  const subject = count === 1 ? last.subject : `${subjects[0] ?? ''} and ${count - 1} more`;
+  const evidence = Object.entries(last.evidence).filter(([, value]) => value !== '');
+  if (count > 1)
+    evidence.unshift(['subjects', subjects.join(', ') + (count > subjects.length ? ' …' : '')]);
+  return (
+    <li class={`event event-${tone}`} data-kind={last.kind}>
+      <details>
+        <summary>
+          <time class="event-time">{formatTime(last.wallMs, Date.now())}</time>
+          <span class="event-sign" aria-hidden="true">
+            {icons[tone]}
+          </span>
+          <span>
+            <span class="event-title">
+              {formatEventKind(last)}: {subject}
+            </span>{' '}
+            <span class="event-reason">
+              {count === 1 ? formatEventReason(last) : sharedReason(last)}
+            </span>
+          </span>
+        </summary>
+        <dl class="evidence">
+          {evidence.map(([name, value]) => (
+            <Fragment key={name}>
+              <dt>{name}</dt>
+              <dd>{value}</dd>
+            </Fragment>
+          ))}
+        </dl>
+      </details>
+    </li>
+  );
+}
+
+/** Leaves out the evidence, which differs between the events of a group. */
+function sharedReason(event: EventRow): string {
+  return event.kind === 'isr-changed'
+    ? event.reason
+    : formatEventReason({ ...event, evidence: {} });
+}

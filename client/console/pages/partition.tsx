@@ -1,0 +1,170 @@
+/** The detail page of a partition: replica progress, leader and ISR history, and events. */
+import { useEffect } from 'preact/hooks';
+import { EventList } from '../components/event-list.tsx';
+import { Empty, HealthPill, Page, Panel, Tile } from '../components/layout.tsx';
+import { LineChart } from '../components/line-chart.tsx';
+import {
+  isReporting,
+  Legend,
+  nextScale,
+  ReplicaBars,
+  roleLabel,
+  spanStyle,
+} from '../components/replica-bars.tsx';
+import type { PartitionView } from '../core/cluster-state.ts';
+import { mayAffect } from '../core/event-groups.ts';
+import { formatCompact, formatCount } from '../core/format.ts';
+import { partitionHealth, partitionProgress, uncommittedCount } from '../core/partition-health.ts';
+import { windowLabels, windowMs } from '../core/time-window.ts';
+import { href } from '../route.ts';
+import { store } from '../store.ts';
+
+interface Props {
+  readonly view: PartitionView;
+}
+
+export function PartitionPage({
+  topic,
+  partition,
+}: {
+  readonly topic: string;
+  readonly partition: number;
+}) {
+  const name = `${topic}/${partition}`;
+  const view = store.cluster.ordered.find(({ key }) => key === name);
+  useEffect(() => {
+    store.focusedPartition = name;
+  }, [name]);
+  if (view === undefined)
+    return (
+      <Page title={name}>
+        <Empty>Partition {name} was not found.</Empty>
+      </Page>
+    );
+  return (
+    <Page
+      title={name}
+      parent={['Partitions', href('topics', topic, 'partitions')]}
+      status={<HealthPill health={partitionHealth(view)} />}
+      actions={<a href={href('records', topic, partition)}>Browse records</a>}
+    >
+      <Facts view={view} />
+      <Panel title="Replica progress">
+        <LabelledBars view={view} />
+        <Legend />
+      </Panel>
+      <div class="charts">
+        <Panel title="Leader and ISR history">
+          <LeadershipHistory view={view} />
+        </Panel>
+        <LineChart
+          title="Records behind the log end"
+          samples={store.history.lag.get(name) ?? []}
+          lines={{
+            'high watermark': ({ watermarkBehind }) => watermarkBehind,
+            'slowest replica': ({ storedBehind }) => Math.max(0, ...storedBehind.values()),
+          }}
+          format={formatCompact}
+          minRange={10}
+        />
+      </div>
+      <Panel title="Events">
+        <EventList events={store.cluster.events.filter((event) => mayAffect(event, name))} />
+      </Panel>
+    </Page>
+  );
+}
+
+function Facts({ view }: Props) {
+  const { row } = view;
+  const progress = partitionProgress(view);
+  const nodes = (list: readonly (number | null)[]): string =>
+    store.isHealthKnown ? list.join(', ') || 'none' : 'unknown';
+  return (
+    <dl class="tiles">
+      <Tile name="Leader" value={nodes([row.leader])} note={`leader epoch ${row.leaderEpoch}`} />
+      <Tile
+        name="ISR"
+        value={nodes(row.isr)}
+        note={`minimum ${row.minInsyncReplicas}, partition epoch ${row.partitionEpoch}`}
+      />
+      <Tile name="Eligible leader replicas" value={nodes(row.elr)} />
+      {row.suspects.length > 0 && <Tile name="Suspect replicas" value={nodes(row.suspects)} />}
+      {row.semiSync.length > 0 && <Tile name="Semi-sync members" value={nodes(row.semiSync)} />}
+      <Tile name="Log end offset" value={progress ? formatCount(progress.logEnd) : '–'} />
+      <Tile
+        name="High watermark"
+        value={progress ? formatCount(progress.watermark) : '–'}
+        note={`${formatCount(uncommittedCount(view))} uncommitted`}
+      />
+    </dl>
+  );
+}
+
+function LabelledBars({ view }: Props) {
+  const scale = nextScale(view);
+  const end = partitionProgress(view)?.logEnd ?? 0;
+  const lag = (node: number): string => {
+    const behind = end - (view.replicas.get(node)?.storedEnd ?? 0);
+    return behind > 0 ? `${formatCount(behind)} behind` : 'caught up';
+  };
+  return (
+    <>
+      <div class="gap-box" data-stale={!store.isHealthKnown}>
+        <div class="gap-names">
+          {view.row.replicas.map((node) => (
+            <div key={node} class="gap-name" data-replica={node}>
+              <b>Node {node}</b>
+              <span class="muted">{roleLabel(view, node)}</span>
+              <span class="muted">{isReporting(node) ? lag(node) : 'not reporting'}</span>
+            </div>
+          ))}
+        </div>
+        <ReplicaBars view={view} scale={scale} />
+      </div>
+      <div class="gap-scale" aria-hidden="true">
+        <span>{formatCount(scale.from)}</span>
+        <span>offset {formatCount(scale.to)}</span>
+      </div>
+    </>
+  );
+}
+
+/** Each replica has a lane: thick while it led, thin while it was in the ISR, otherwise dotted. */
+function LeadershipHistory({ view }: Props) {
+  const { wallMs } = store.cluster;
+  const periods = store.history.periods.get(view.key) ?? [];
+  const shownMs = windowMs(wallMs - (periods[0]?.fromMs ?? wallMs));
+  const position = (ms: number): number => Math.max(0, 1 - (wallMs - ms) / shownMs);
+  const leaders = periods
+    .map(({ leader }) => leader ?? 'none')
+    .filter((node, index, all) => node !== all[index - 1]);
+  return (
+    <div
+      class="strip"
+      role="img"
+      aria-label={`Recent leaders, in order: ${leaders.join(', ')}`}
+      data-stale={!store.isHealthKnown}
+    >
+      {view.row.replicas.map((node) => (
+        <div key={node} class="strip-lane">
+          <span>node {node}</span>
+          <div class="strip-track">
+            {periods.map(({ fromMs, leader, isr }, index) => (
+              <i
+                key={fromMs}
+                class={`band band-${leader === node ? 'leads' : isr.includes(node) ? 'in-sync' : 'out'}`}
+                style={spanStyle(position(fromMs), position(periods[index + 1]?.fromMs ?? wallMs))}
+              />
+            ))}
+          </div>
+        </div>
+      ))}
+      <div class="strip-axis">
+        {windowLabels(shownMs).map((label) => (
+          <span key={label}>{label}</span>
+        ))}
+      </div>
+    </div>
+  );
+}

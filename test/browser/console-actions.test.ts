@@ -1,0 +1,206 @@
+import { readFile } from 'node:fs/promises';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
+import { InProcessControl } from '../../broker/testing/dev/cluster-control.ts';
+import { type ConsoleProxy, startConsoleProxy } from '../../broker/testing/dev/console-proxy.ts';
+import { type Client, connect } from '../../client/index.ts';
+import { act, browserPath, expectText, launch, openPage, press } from './open-browser.ts';
+
+describe.skipIf(browserPath === undefined)('web console actions', () => {
+  let cluster: Cluster;
+  let proxy: ConsoleProxy;
+  let client: Client;
+  let browser: Browser;
+
+  beforeAll(async () => {
+    [cluster, browser] = await Promise.all([startCluster({ nodes: 3 }), launch()]);
+    proxy = await startConsoleProxy(new InProcessControl(cluster), 0, cluster.brokers);
+    client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 3 });
+    const producer = client.producer();
+    await Promise.all(
+      Array.from({ length: 90 }, (_, at) =>
+        producer.send({
+          topic: 'orders',
+          partition: at % 3,
+          key: `k${at}`,
+          value: `order ${at}`,
+          timestamp: startMs + at,
+        }),
+      ),
+    );
+  });
+
+  afterAll(async () => {
+    await browser?.close();
+    await client?.close();
+    await proxy?.close();
+    await cluster?.[Symbol.asyncDispose]();
+  });
+
+  const startMs = Date.now() - 60_000;
+
+  async function open(route: string) {
+    const { page, errors } = await openPage(browser, `${proxy.address}/#/${route}`, {
+      width: 1440,
+      height: 1000,
+    });
+    onTestFinished(async () => {
+      await page.close();
+      expect(errors).toEqual([]);
+    });
+    return page;
+  }
+
+  it('creates, writes to, changes and deletes a topic', async () => {
+    const page = await open('topics');
+    await expectText(page, '[data-row="orders"]', /in sync3390[\d.]+ kB/);
+    await act(page, 'Create topic', { topic: 'notes', settings: 'retention.ms=7200000' });
+    await page.getByRole('link', { name: 'notes' }).click();
+    await act(page, 'Produce record', { key: 'greeting', value: 'hello', headers: 'a=b' });
+    await expectText(page, '.records', 'greetinghello');
+    await act(page, 'Add partitions', { partitions: '2' });
+    await expectText(page, '[data-tile="partitions"]', '2');
+    await page.getByRole('link', { name: 'Settings' }).click();
+    await expectText(page, '[data-row="retention.ms"]', '7200000');
+    await page.getByLabel('Filter settings').fill('segment.ms');
+    await act(page, 'Edit', { value: 'soon' });
+    await expectText(page, 'dialog .problem', /segment\.ms.*INVALID/);
+    await press(page, 'Cancel');
+    await act(page, 'Edit', { value: '60000' });
+    await expectText(page, '[data-row="segment.ms"]', '60000custom');
+    await act(page, 'Delete topic', { confirmation: 'orders' });
+    await expectText(page, 'dialog .problem', 'Type "notes"');
+    await press(page, 'Cancel');
+    await act(page, 'Delete topic', { confirmation: 'notes' });
+    await expectText(page, 'main h2', '1 topic');
+  });
+
+  it('pages through all partitions in time order without skipping a record', async () => {
+    const page = await open(`records/orders?from=@${startMs + 10}`);
+    const keys = () => page.locator('.record td:nth-child(4)').allTextContents();
+    await expectText(page, '#scan-status', '50 records, more available');
+    const first = await keys();
+    await press(page, 'Next');
+    await expectText(page, '#scan-status', '30 records, end reached');
+    expect([...first, ...(await keys())]).toEqual(
+      Array.from({ length: 80 }, (_, at) => `k${at + 10}`),
+    );
+  });
+
+  it('cancels and continues a search, and tails new matches', async () => {
+    const page = await open('records/orders');
+    await expectText(page, '.record', /^29.*order 89/);
+    // Hold the requests, so that the search is still running when it is cancelled.
+    await page.route('**/api/records?*', () => undefined);
+    await page.getByRole('searchbox').fill('order 7');
+    await press(page, 'Go');
+    await expectText(page, '#scan-status', /0 matches.*reading/);
+    await press(page, 'Cancel');
+    await page.unrouteAll();
+    await press(page, 'Continue search');
+    await expectText(page, '#scan-status', /^11 matches, 90 searched.*end reached/);
+    await press(page, 'Live tail');
+    await client.producer().send({ topic: 'orders', partition: 2, value: 'order 700' });
+    await expectText(page, '.records', 'order 700');
+  });
+
+  it('shows a hostile record as text, folds its JSON and downloads it unchanged', async () => {
+    const markup = '<img src=x onerror=alert(1)><script>alert(2)</script>';
+    const value = `{"id":9007199254740993,"${markup}":{"inner":{"secret":"${markup}"}},"pad":"${'x'.repeat(3_000)}"}`;
+    await client.admin.createTopic({ name: 'hostile' });
+    await client
+      .producer()
+      .send({ topic: 'hostile', key: markup, value, headers: { [markup]: markup } });
+    const page = await open('records/hostile');
+    await page.locator('.record').click();
+    await press(page, 'Show full value');
+    await expectText(page, '.value', /id: 9007199254740993(?!.*secret)/);
+    await page.getByRole('button', { name: 'inner' }).click();
+    await expectText(page, '.value', `secret: "${markup}"`);
+    expect(await page.locator('main img, main script').count()).toBe(0);
+    const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Download')]);
+    expect(await readFile(await download.path(), 'utf8')).toBe(value);
+  });
+
+  it('sends a dead letter back to the consumer that rejected it', async () => {
+    for (const name of ['jobs', 'jobs-dead']) await client.admin.createTopic({ name });
+    await client.producer().send({ topic: 'jobs', value: 'job', headers: { kept: 'yes' } });
+    await using consumer = client.consumer({ group: 'worker', topics: ['jobs'], from: 'earliest' });
+    const handled: string[] = [];
+    void consumer.run(
+      (record) => {
+        if (record.offset === 0n) throw new Error('not now');
+        handled.push(record.text(), ...record.headers.map(({ key }) => key));
+      },
+      { deadLetter: { topic: 'jobs-dead' } },
+    );
+    const page = await open('records/jobs-dead?tail=1');
+    await page.locator('.record').click();
+    await act(page, 'Send back to source');
+    await expect.poll(() => handled).toEqual(['job', 'kept']);
+  });
+
+  it("previews and resets a group's offsets, and deletes the group", async () => {
+    await client.groups.reset('audit', { topic: 'orders', to: 'latest' });
+    const committed = async () => (await client.groups.describe('audit')).partitions[0]?.committed;
+    const page = await open('groups?filter=aud');
+    await page.getByRole('link', { name: 'audit' }).click();
+    await act(page, 'Reset offsets');
+    await expectText(page, 'dialog [data-row="0"] td', '0\n30\n0');
+    expect(await committed()).toBe(30n);
+    await press(page, 'Apply reset');
+    await expect.poll(committed).toBe(0n);
+    await act(page, 'Delete group');
+    await expectText(page, '.notice', 'Deleted group audit');
+    await expect(committed()).rejects.toMatchObject({ code: 'UNKNOWN_GROUP' });
+    await page.getByRole('link', { name: 'Topics' }).click();
+    await expectText(page, '.data', /^(?!.*__groups).*orders/);
+    await page.getByLabel('Show internal topics').check();
+    await expectText(page, '.data', '__groups');
+  });
+
+  it("shows a broker's disk and settings, and drains it", async () => {
+    const page = await open('brokers/3');
+    await expectText(page, '[data-tile="free-disk"]', /\d [MG]B/);
+    await expectText(page, '[data-row="node-id"] code', '3');
+    await act(page, 'Drain');
+    await expectText(page, '.page-head .pill', 'drained');
+    await act(page, 'Return to service');
+    await expectText(page, '.page-head .pill', 'active');
+  });
+
+  it('shows the progress of a reassignment', async () => {
+    await client.admin.createTopic({ name: 'moving', assignment: [[1]] });
+    await client.producer().send({ topic: 'moving', value: 'v' });
+    const page = await open('brokers');
+    await using direct = await connect({ brokers: cluster.brokers.slice(0, 1) });
+    const target = (await direct.admin.describeCluster()).controller === 3 ? 2 : 3;
+    cluster.pause(target);
+    onTestFinished(() => cluster.resume(target));
+    await direct.admin.reassign({ topic: 'moving', partition: 0 }, [1, target]);
+    await expectText(page, '[data-row="moving/0"]', `1, ${target} 0 %`);
+  });
+
+  it('runs sample traffic through an ISR shrink and a failover without loss', async () => {
+    await expect
+      .poll(async () => (await client.admin.describeCluster()).underReplicatedPartitions)
+      .toBe(0);
+    const page = await open('?filter=sample');
+    const row = '[data-partition="sample-orders/0"]';
+    await press(page, 'Start sample traffic');
+    await expectText(page, '[data-tile="acknowledged"] .tile-value', /[1-9]/);
+    await press(page, 'Shrink the ISR');
+    await expectText(page, `${row} .cell-chips`, '×');
+    await press(page, 'Recover all nodes');
+    await expectText(page, `${row} .cell-chips`, /^[★\d]{4}$/);
+    await press(page, 'Kill the leader');
+    await expectText(page, `${row} .cell-chips`, /×.*★|★.*×/);
+    await page.goto(`${proxy.address}/#/groups/sample-billing`);
+    await expectText(page, '[aria-label="Members"]', 'sample-traffic127.0.0.1');
+    await page.goBack();
+    await press(page, 'Stop traffic');
+    await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
+  });
+});
