@@ -7,9 +7,14 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
-import type { TrafficStats } from '../observability/metrics/traffic.ts';
-import { LatencyHistogram } from '../observability/metrics/traffic.ts';
-import type { Authorizer, Credentials, Operation, Resource } from '../security/authorizer.ts';
+import { LatencyHistogram, type TrafficStats } from '../observability/metrics/traffic.ts';
+import type {
+  Authorizer,
+  Credentials,
+  Operation,
+  Principal,
+  Resource,
+} from '../security/authorizer.ts';
 import type { RequestContext } from './request.ts';
 
 export interface AdmissionOptions {
@@ -31,6 +36,9 @@ export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'si
   readonly credentials: Credentials;
   readonly timeoutMs: number;
 }
+
+/** The principal of a request that another broker has authorized. Compared by identity, not by name. */
+export const forwardingBroker: Principal = { name: 'broker', roles: [] };
 
 export class Admission {
   readonly traffic: TrafficStats;
@@ -88,7 +96,7 @@ export class Admission {
     operation: Operation,
     resource: Resource,
   ): void {
-    this.#authorizer.authorize(principal, operation, resource);
+    if (principal !== forwardingBroker) this.#authorizer.authorize(principal, operation, resource);
   }
 
   /**
@@ -151,6 +159,26 @@ export class PendingWrites {
   #exceedsFairShare(): boolean {
     return this.#account.connectionUsed > this.#pauseThreshold / this.#budget.connectionCount;
   }
+}
+
+/**
+ * Charges a request to `budget`. Throws OVERLOADED if the budget is full or the connection already
+ * uses half of it. The last request admitted may exceed the limit.
+ */
+export function reserveShare(
+  budget: MemoryBudget,
+  { connection }: Pick<RequestContext, 'connection'>,
+  bytes: number,
+  activity: string,
+): BudgetAccount {
+  const account = budget.open(connection);
+  if (budget.isFull || account.connectionUsed >= budget.limit / 2)
+    throw new HighwaterError(
+      'OVERLOADED',
+      `${budget.used} bytes are already ${activity} (limit ${budget.limit}, or half of that per connection); retry later`,
+    );
+  account.charge(bytes);
+  return account;
 }
 
 /**

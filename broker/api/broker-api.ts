@@ -10,6 +10,7 @@ import { GroupApi } from './group/group-api.ts';
 import type { HostedPartitions } from './hosted-partitions.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
+import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
 
 /** Everything that a client can ask a broker to do, independent of the wire protocol. */
@@ -17,6 +18,7 @@ export interface BrokerApi {
   readonly admission: Admission;
   readonly produce: ProduceApi;
   readonly fetch: FetchApi;
+  readonly plain: PlainRecordsApi;
   readonly offsets: OffsetsApi;
   readonly metadata: MetadataApi;
   readonly groups: GroupApi;
@@ -30,6 +32,7 @@ export interface BrokerApiOptions
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
+  readonly leaders: LeaderGateway;
   readonly coordinator: GroupCoordinator;
 }
 
@@ -39,10 +42,13 @@ export interface BrokerApiOptions
 export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const admission = new Admission(options);
   const dependencies = { ...options, admission, prover: new LeadershipProver(options) };
+  const produce = new ProduceApi(dependencies);
+  const fetch = new FetchApi(dependencies);
   return {
     admission,
-    produce: new ProduceApi(dependencies),
-    fetch: new FetchApi(dependencies),
+    produce,
+    fetch,
+    plain: new PlainRecordsApi({ ...dependencies, produce, fetch }),
     offsets: new OffsetsApi(dependencies),
     metadata: new MetadataApi(dependencies),
     groups: new GroupApi(dependencies),

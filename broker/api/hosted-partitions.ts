@@ -100,7 +100,10 @@ export function highWatermarkUnknown(): HighwaterError {
   );
 }
 
-function lookUpTopic(image: MetadataImage, { topicId, topic }: TopicRef): TopicImage | undefined {
+export function lookUpTopic(
+  image: MetadataImage,
+  { topicId, topic }: TopicRef,
+): TopicImage | undefined {
   return topicId === noTopicId ? topicNamed(image, topic) : image.topics.get(topicId);
 }
 

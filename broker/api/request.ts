@@ -71,6 +71,7 @@ export interface Failure {
   readonly code: ErrorCode;
   readonly message: string;
   readonly maybeWritten: boolean;
+  readonly retriable: boolean;
   readonly facts: ReadonlyMap<string, string>;
 }
 
@@ -88,6 +89,7 @@ export function createFailure(
     code,
     message: details.message ?? spec.meaning,
     maybeWritten: (details.outcome ?? spec.outcome) === 'maybe-written',
+    retriable: spec.retriable,
     facts: new Map(Object.entries(details.facts ?? {}).map(([key, value]) => [key, String(value)])),
   };
 }

@@ -19,6 +19,7 @@ import {
   type GroupCoordinator,
 } from '../coordinator/group/group-coordinator.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
+import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
 import { ControllerChannel } from '../replication/controller-channel.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -157,18 +158,26 @@ export class BrokerRole {
       expiryTime: () => time.confirmed(),
       busyBytes: machine.groupBusyBytes,
     });
+    const forwarding = {
+      clock,
+      logger,
+      endpoint: this.#options.endpoint,
+      addressOf: (node: NodeId) => metadata.peerAddressOf(node),
+    };
     const api = createBrokerApi({
       nodeId,
       clock,
       authorizer,
       metadata,
       controller,
+      leaders: new LeaderClient(forwarding),
       traffic: this.traffic,
       coordinator: this.#groups,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       settings: this.#options.settings,
     });
+    serveForwarded(api, forwarding);
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
   }
 

@@ -50,6 +50,7 @@ for (const stream of [process.stdout, process.stderr]) stream.on('error', () => 
 process.exitCode = await runCommandLine(process.argv.slice(2), commands, {
   out: process.stdout,
   err: process.stderr,
+  isInteractive: process.stderr.isTTY && (await import('node:tty')).isatty(0),
   signal: stop.signal,
   environment: process.env,
   version: () => `${packageVersion()}, Node ${process.version}`,

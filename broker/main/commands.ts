@@ -35,7 +35,7 @@ export const commands: readonly LazyCommand[] = [
   },
   {
     name: 'topic alter',
-    summary: 'Change the settings of a topic, or add partitions.',
+    summary: 'Change the settings, partition count or replication factor of a topic.',
     load: async () => (await import('../../client/cli/commands/topic.ts')).topicAlterCommand,
   },
   {
@@ -147,7 +147,7 @@ export const commands: readonly LazyCommand[] = [
   },
   {
     name: 'bench produce',
-    summary: 'Measure produce throughput with random records.',
+    summary: 'Measure produce throughput and latency with random records.',
     load: async () => (await import('../../client/cli/commands/bench.ts')).benchProduceCommand,
   },
   {
@@ -161,14 +161,24 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/bench.ts')).benchLatencyCommand,
   },
   {
-    name: 'bench failover',
-    summary: 'Measure write stalls while leaders are killed, stopped and transferred.',
-    load: async () => (await import('./bench-commands.ts')).benchFailoverCommand,
+    name: 'profile set',
+    summary: 'Save the connection settings of a cluster under a name.',
+    load: async () => (await import('../../client/cli/commands/profile.ts')).profileSetCommand,
   },
   {
-    name: 'bench compare',
-    summary: 'Compare with Kafka and NATS JetStream (install them with "npm run peers").',
-    load: async () => (await import('./bench-commands.ts')).benchCompareCommand,
+    name: 'profile use',
+    summary: 'Choose the profile that commands use by default.',
+    load: async () => (await import('../../client/cli/commands/profile.ts')).profileUseCommand,
+  },
+  {
+    name: 'profile list',
+    summary: 'List the connection profiles.',
+    load: async () => (await import('../../client/cli/commands/profile.ts')).profileListCommand,
+  },
+  {
+    name: 'profile delete',
+    summary: 'Delete a connection profile.',
+    load: async () => (await import('../../client/cli/commands/profile.ts')).profileDeleteCommand,
   },
   {
     name: 'completion',

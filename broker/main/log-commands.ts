@@ -1,4 +1,5 @@
 /** `highwater log dump` and `highwater log verify`: inspect the logs of a stopped node. */
+
 import { resolve } from 'node:path';
 import {
   type Command,
@@ -6,6 +7,7 @@ import {
   exitCodes,
   UsageError,
 } from '../../client/cli/command.ts';
+import { plural } from '../../client/cli/output.ts';
 import { dataFile, lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
@@ -49,7 +51,10 @@ export const logVerifyCommand: Command = {
           ['log', 'file', 'position', 'reason'],
           faults.map((fault) => ({ ...fault })),
         );
-      context.output.value({ logs, batches, bytes, torn, faults: faults.length });
+      context.output.result(
+        `Verified ${plural(logs, 'log')} (${plural(batches, 'batch', 'batches')}, ${plural(bytes, 'byte')}) and found ${plural(faults.length, 'problem')}.${torn.length === 0 ? '' : ` Torn tails: ${torn.join(', ')}.`}`,
+        { logs, batches, bytes, torn, faults: faults.length },
+      );
       if (signal.aborted) return exitCodes.interrupted;
       return faults.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
     }),
@@ -65,7 +70,7 @@ function progressReporter({ output }: CommandContext): (progress: VerifyReport) 
     lastReportMs = nowMs;
     const megabytes = Math.floor(bytes / 1e6);
     output.note(
-      `verified ${logs} logs, ${batches} batches, ${megabytes} MB; ${faults.length} problems so far`,
+      `verified ${plural(logs, 'log')}, ${plural(batches, 'batch', 'batches')}, ${megabytes} MB; ${plural(faults.length, 'problem')} so far`,
     );
   };
 }

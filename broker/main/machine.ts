@@ -150,6 +150,8 @@ function createGrpcServer(tls: ReloadableTls | undefined, options: GrpcServerOpt
 function publicSchema(): SchemaFiles {
   const directory = packagePath('proto/schema');
   const files = readdirSync(join(directory, 'highwater/v1')).map((name) => `highwater/v1/${name}`);
+  // Lets tools such as grpcurl print the details of a failed call.
+  files.push('google/rpc/error_details.proto');
   return { files, readText: (file) => readFileSync(join(directory, file), 'utf8') };
 }
 

@@ -164,7 +164,7 @@ export interface Admin {
    * @param level - The target level. The default, 0, selects the highest that all nodes support.
    * @returns The resulting level, and in `blockedReason` which node prevents a higher one, if any.
    */
-  finaliseFeatures(
+  finalizeFeatures(
     level?: number,
     limits?: CallLimits,
   ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }>;
@@ -201,7 +201,7 @@ export function createAdmin(context: ClientContext): Admin {
     addVoter: (node, options) => cluster.addVoter(node, options),
     removeVoter: (node, limits) => cluster.removeVoter(node, limits),
     transferController: (node, limits) => cluster.transferController(node, limits),
-    finaliseFeatures: (level, limits) => cluster.finaliseFeatures(level, limits),
+    finalizeFeatures: (level, limits) => cluster.finalizeFeatures(level, limits),
     events: (options) => clusterEvents(context, options),
   };
 }

@@ -99,7 +99,7 @@ export function describeBlocker(
     return `has no leader; run "highwater cluster elect ${topic.name}/${partition.partition} --dry-run" to inspect its replicas`;
   if (!isReassigning(partition)) return undefined;
   const outOfSpace = fullDiskBlockers(topic, partition, fullNodes);
-  if (outOfSpace.length > 0) return `is waiting for disk space on node ${outOfSpace.join(', ')}`;
+  if (outOfSpace.length > 0) return `is waiting for disk space on ${nodeList(outOfSpace)}`;
   if (adding.length > 0 || !removing.includes(leader)) return undefined;
   const successors = targetReplicas(partition).filter(
     (node) => brokers.get(node)?.fenced === false,
@@ -107,7 +107,7 @@ export function describeBlocker(
   const areDrained =
     successors.length > 0 && successors.every((node) => brokers.get(node)?.draining);
   return areDrained
-    ? `is waiting to transfer leadership to node ${successors.join(', ')}, which is drained`
+    ? `is waiting to transfer leadership to ${nodeList(successors, ', which is', ', which are')} drained`
     : undefined;
 }
 
@@ -177,4 +177,11 @@ export function findBlockedLeaderships(
       )
       .map(({ partition, replicas, isr }) => ({ topic: name, partition, replicas, isr })),
   );
+}
+
+/** Formats "node 2" or "nodes 2, 3", followed by the ending that agrees with it. */
+export function nodeList(nodes: readonly number[], singularEnding = '', pluralEnding = ''): string {
+  return nodes.length === 1
+    ? `node ${nodes[0]}${singularEnding}`
+    : `nodes ${nodes.join(', ')}${pluralEnding}`;
 }

@@ -71,7 +71,7 @@ export interface ClusterInfo {
   readonly brokers: readonly BrokerInfo[];
   /** The voters and learners of the controller quorum. */
   readonly voters: readonly VoterInfo[];
-  /** The finalised feature level. */
+  /** The finalized feature level. */
   readonly featureLevel: number;
   /** Total number of partitions. */
   readonly partitions: number;
@@ -282,7 +282,7 @@ export class ClusterAdmin {
     );
   }
 
-  async finaliseFeatures(
+  async finalizeFeatures(
     level = 0,
     limits?: CallLimits,
   ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }> {

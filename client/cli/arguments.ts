@@ -3,7 +3,15 @@ import { parseArgs } from 'node:util';
 import { limits } from '../../proto/model/limits.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
 import type { PartitionRef } from '../admin/reassignments.ts';
-import { type Command, type CommandContext, type CommandOption, UsageError } from './command.ts';
+import type { ReadStart } from '../reader/reader-options.ts';
+import {
+  type Command,
+  type CommandContext,
+  type CommandOption,
+  commandClock,
+  UsageError,
+} from './command.ts';
+import { parseQuantity } from './units.ts';
 
 /** Options accepted by every command. */
 export const commonOptions: readonly CommandOption[] = [
@@ -185,6 +193,32 @@ export function parsePairs(args: readonly string[], label: string): [string, str
     if (separator < 1) throw new UsageError(`${label} ${JSON.stringify(arg)}: expected NAME=VALUE`);
     return [arg.slice(0, separator), arg.slice(separator + 1)];
   });
+}
+
+/** The position grammar of `consume` and `group reset`, for help and error messages. */
+export const positionGrammar =
+  'earliest, latest, an offset, -N (N before the end), a time ago such as -1h, or a time such as 2026-01-31T12:00:00Z';
+
+/** Returns a position in the log, or undefined if the option is not set. */
+export function positionOption(context: CommandContext, name: string): ReadStart | undefined {
+  const text = context.option(name);
+  if (text === undefined) return undefined;
+  const position = parsePosition(text, commandClock(context).wall());
+  if (position !== undefined) return position;
+  throw new UsageError(`--${name} ${JSON.stringify(text)}: expected ${positionGrammar}`);
+}
+
+/** Also accepts the explicit forms `last:COUNT`, `time:EPOCH_MS` and `time:ISO`. */
+export function parsePosition(text: string, nowMs: number): ReadStart | undefined {
+  if (text === 'earliest' || text === 'latest') return text;
+  if (/^\d{1,16}$/.test(text)) return { offset: BigInt(text) };
+  const last = /^(?:-|last:)(\d{1,15})$/.exec(text)?.[1];
+  if (last !== undefined) return { last: Number(last) };
+  const agoMs = text.startsWith('-') ? parseQuantity(text.slice(1), 'ms') : undefined;
+  if (agoMs !== undefined) return { timestamp: Math.max(0, Math.floor(nowMs - agoMs)) };
+  const time = text.replace(/^time:/, '');
+  const timestamp = /^\d{1,15}$/.test(time) ? Number(time) : parseTimestamp(time);
+  return timestamp === undefined ? undefined : { timestamp };
 }
 
 const iso8601 = /^(\d{4}-\d{2}-\d{2})([T ]\d{2}:\d{2}(:\d{2}(\.\d+)?)?(Z|[+-]\d{2}:?\d{2})?)?$/;

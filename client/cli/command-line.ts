@@ -26,6 +26,8 @@ export interface CommandHost {
   readonly err: Sink;
   /** Replaces `process.stdin`. */
   readonly stdin?: AsyncIterable<Uint8Array>;
+  /** Whether stdin and stderr are terminals. */
+  readonly isInteractive?: boolean;
   /** Replaces the real clock and network, for example in a simulation. */
   readonly machine?: ClientRuntime;
   readonly signal: AbortSignal;
@@ -150,6 +152,7 @@ async function parseAndRun(
     output,
     signal,
     environment: host.environment,
+    isInteractive: host.isInteractive === true,
     ...(host.stdin === undefined ? {} : { stdin: host.stdin }),
     ...(host.machine === undefined ? {} : { machine: host.machine }),
   });
@@ -188,7 +191,9 @@ function reportFailure(caught: unknown, { command, args, host, output }: Invocat
     return exitCodes.failed;
   }
   const hasBrokers =
-    args.includes('--brokers') || host.environment['HIGHWATER_BROKERS'] !== undefined;
+    args.some((arg) => /^(--brokers|-b)/.test(arg)) ||
+    host.environment['HIGHWATER_BROKERS'] !== undefined ||
+    error.facts['brokers'] !== '127.0.0.1:9092';
   output.note(connectionHint(error, hasBrokers));
   return exitCodes.unreachable;
 }
@@ -229,7 +234,7 @@ function overviewHelp(commands: readonly CommandSummary[]): string {
     'Run "highwater <command> --help" for options and examples, or "highwater dev" for a local cluster.',
     '',
     'Environment: HIGHWATER_BROKERS, HIGHWATER_TOKEN and HIGHWATER_CLIENT_TLS_{CA,CERT,KEY} set the',
-    'defaults of --brokers, --token and --tls-{ca,cert,key}.',
+    'defaults of --brokers, --token and --tls-{ca,cert,key}. HIGHWATER_PROFILE selects a saved profile.',
     '',
     'Exit codes: 0 success, 1 failure, 2 usage error, 3 cluster unreachable, 4 check failed, 130 interrupted.',
     '',

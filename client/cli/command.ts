@@ -52,6 +52,8 @@ export interface CommandContext {
   readonly output: Output;
   /** Replaces `process.stdin`. */
   readonly stdin?: AsyncIterable<Uint8Array>;
+  /** Whether a person at a terminal can answer a prompt. */
+  readonly isInteractive?: boolean;
   /** Replaces the real clock and network, for example in a simulation. */
   readonly machine?: ClientRuntime;
   /** Aborted by SIGINT and SIGTERM. */

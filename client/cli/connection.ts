@@ -7,14 +7,22 @@ import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
 import { isHostPort } from '../validation.ts';
-import { integerOption } from './arguments.ts';
+import { parseInteger } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
+import { applyProfile } from './profiles.ts';
 import { reportOutages, warningLogger } from './progress.ts';
+import { toBaseUnit } from './units.ts';
 
 /** Options accepted by every command that connects to a cluster. */
 export const clusterOptions: readonly CommandOption[] = [
   {
+    name: 'profile',
+    value: 'NAME',
+    description: 'Saved connection profile (default $HIGHWATER_PROFILE or the current one).',
+  },
+  {
     name: 'brokers',
+    short: 'b',
     value: 'HOST:PORT,…',
     description: 'Bootstrap brokers (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
   },
@@ -25,9 +33,9 @@ export const clusterOptions: readonly CommandOption[] = [
   },
   {
     name: 'timeout',
-    value: 'MS',
+    value: 'DURATION',
     description: 'Timeout for the initial connection to a broker.',
-    default: '5000',
+    default: '5s',
   },
   {
     name: 'tls-ca',
@@ -55,22 +63,18 @@ export async function withClient<Result>(
   context: CommandContext,
   run: (client: Client) => Promise<Result>,
 ): Promise<Result> {
-  const { environment } = context;
-  const list = context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092';
-  const brokers = list
-    .split(',')
-    .map((address) => address.trim())
-    .filter((address) => address !== '');
-  const invalid = brokers.find((address) => !isHostPort(address));
-  if (invalid !== undefined || brokers.length === 0)
-    throw new UsageError(`--brokers ${JSON.stringify(invalid ?? list)}: expected host:port`);
+  const environment = applyProfile(context);
+  const brokers = parseBrokers(
+    context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092',
+  );
   const token = context.option('token') ?? environment['HIGHWATER_TOKEN'];
-  const tls = loadTls(context);
+  const tls = loadTls({ ...context, environment });
+  const timeout = toBaseUnit(context.option('timeout') ?? '5s', 'ms', '--timeout');
   const options = {
     brokers,
     signal: context.signal,
     clientId: 'highwater-cli',
-    connectTimeoutMs: integerOption(context, 'timeout', 1) ?? 5_000,
+    connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
     ...(token === undefined ? {} : { token }),
   };
   const client = await (context.machine === undefined
@@ -90,6 +94,17 @@ export async function withClient<Result>(
     quorumCheck.cancel();
     await client.close();
   }
+}
+
+export function parseBrokers(list: string): string[] {
+  const brokers = list
+    .split(',')
+    .map((address) => address.trim())
+    .filter((address) => address !== '');
+  const invalid = brokers.find((address) => !isHostPort(address));
+  if (invalid !== undefined || brokers.length === 0)
+    throw new UsageError(`--brokers ${JSON.stringify(invalid ?? list)}: expected host:port`);
+  return brokers;
 }
 
 /** Calls are retried for 30 s. If the quorum is lost, this explains the silence early. */
@@ -164,7 +179,7 @@ function isMatchingKey(key: Buffer, certificate: Buffer): boolean {
   }
 }
 
-function readPem(option: string, path: string): Buffer {
+export function readPem(option: string, path: string): Buffer {
   try {
     return readFileSync(path);
   } catch (caught) {

@@ -10,6 +10,8 @@ export interface Output {
   rows(columns: readonly string[], rows: readonly Row[]): void;
   /** Prints key-value lines, or one JSON object. */
   value(value: Row): void;
+  /** Prints the outcome of a command: `sentence`, or `value` with `--json`. */
+  result(sentence: string, value: Row): void;
   /** Prints a line of text. Does nothing with `--json`. */
   print(line: string): void;
   /** Writes raw bytes. Resolves when stdout can accept more. */
@@ -76,6 +78,9 @@ export function createOutput(
       if (isJson) out.write(`${toJson(value)}\n`);
       else out.write(`${formatPairs(value)}\n`);
     },
+    result(sentence, value) {
+      out.write(`${isJson ? toJson(value) : sentence}\n`);
+    },
     print(line) {
       if (!isJson) out.write(`${line}\n`);
     },
@@ -98,6 +103,11 @@ export function createOutput(
       err.write(`${clearLine}${status}`);
     },
   };
+}
+
+/** Formats a count with its noun: "1 record", "2 records". */
+export function plural(count: number, singular: string, pluralForm = `${singular}s`): string {
+  return `${count} ${count === 1 ? singular : pluralForm}`;
 }
 
 /** Serializes bigints as numbers if they are safe integers, and otherwise as strings. */

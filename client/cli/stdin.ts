@@ -3,7 +3,7 @@ import { fstatSync } from 'node:fs';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { raceAbort } from '../waiting.ts';
-import { type CommandContext, UsageError } from './command.ts';
+import { type CommandContext, type CommandOption, UsageError } from './command.ts';
 
 /**
  * Yields chunks from stdin. Throws CANCELLED when the signal aborts, even during a blocked read.
@@ -27,6 +27,27 @@ export async function* readStdin({
     // An abandoned read would keep the process alive.
     if (stdin === process.stdin) process.stdin.destroy();
   }
+}
+
+/** Returns the first line of stdin, trimmed. */
+export async function readLine(context: CommandContext): Promise<string> {
+  for await (const [line] of splitLines(readStdin(context))) return String(line).trim();
+  return '';
+}
+
+export const yesOption: CommandOption = {
+  name: 'yes',
+  short: 'y',
+  description: 'Do not ask for confirmation on a terminal.',
+};
+
+/** Asks before deleting `subject`. Scripts, which have no terminal, are never asked. */
+export async function confirmDeletion(context: CommandContext, subject: string): Promise<boolean> {
+  if (context.isInteractive !== true || context.has('yes')) return true;
+  context.output.note(`Delete ${subject}? This cannot be undone. [y/N]`);
+  if (/^y(es)?$/i.test(await readLine(context))) return true;
+  context.output.note('Nothing was deleted.');
+  return false;
 }
 
 const newline = 0x0a;

@@ -237,7 +237,7 @@ export async function resolveRange(
   session: Session,
 ): Promise<ReadRange> {
   const { follow, to } = options;
-  const isBounded = follow === false || to === 'latest';
+  const isBounded = follow === false || to === 'latest' || (to !== undefined && 'last' in to);
   const [requested, reportedEnd] = await Promise.all([
     resolveStart(target, from),
     isBounded ? resolveStart(target, 'latest') : undefined,
@@ -260,7 +260,7 @@ export async function resolveRange(
     : requested;
   const toEpoch = latest?.epoch;
   if (to === undefined || to === 'latest') return { start, to: latest?.offset, toEpoch };
-  const end = validateOffset(to.offset);
+  const end = 'last' in to ? (await resolveStart(target, to)).offset : validateOffset(to.offset);
   const isBeforeLogEnd = latest === undefined || end < latest.offset;
   return { start, to: isBeforeLogEnd ? end : latest.offset, toEpoch, isBeforeLogEnd };
 }

@@ -40,6 +40,10 @@ export type ReadEnd =
   | {
       /** Stop before this offset. */
       readonly offset: bigint;
+    }
+  | {
+      /** Stop this many offsets before the end. */
+      readonly last: number;
     };
 
 /** Options for {@link Client.reader}. */

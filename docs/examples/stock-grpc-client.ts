@@ -11,15 +11,15 @@ import { startCluster } from 'highwater/testing';
 
 // Only the response fields that this example reads.
 interface Failure {
-  code: string;
+  retriable: boolean;
+  maybeWritten: boolean;
   message: string;
 }
 interface ProduceResponse {
   partitions: [{ receipt?: { baseOffset: number; lastOffset: number }; failure?: Failure }];
 }
 interface FetchResponse {
-  partitions: [{ nextOffset: number }];
-  batches: Buffer;
+  partitions: [{ nextOffset: number; records: { value: Buffer }[]; failure?: Failure }];
 }
 
 const packageRoot = dirname(createRequire(import.meta.url).resolve('highwater/package.json'));
@@ -28,7 +28,7 @@ const definitions = loadSync(
   { includeDirs: [join(packageRoot, 'proto/schema')], longs: Number, defaults: true },
 );
 
-// With several brokers, find each partition's leader with MetadataService.GetMetadata.
+// Any broker of a cluster will do: it forwards plain-record calls to the leader.
 await using cluster = await startCluster({ nodes: 1 });
 const client = new Client(cluster.brokers[0] ?? '', credentials.createInsecure(), {
   'grpc.enable_http_proxy': 0,
@@ -39,17 +39,19 @@ await call('AdminService', 'CreateTopic', { name: 'orders', partitions: 1, repli
 const { baseOffset, lastOffset } = await produce(['book', 'lamp']);
 console.log(`wrote offsets ${baseOffset} to ${lastOffset}`);
 
-const { partitions, batches } = await call<FetchResponse>('FetchService', 'Fetch', {
+const { partitions } = await call<FetchResponse>('FetchService', 'FetchRecords', {
   partitions: [{ topic: 'orders', partition: 0, offset: baseOffset }],
 });
-// `batches` is in Kafka's v2 record batch format, which has the record count at byte 57.
-console.log(`fetched ${batches.readInt32BE(57)} records; next offset ${partitions[0].nextOffset}`);
+const [fetched] = partitions;
+if (fetched.failure) throw new Error(fetched.failure.message);
+console.log(
+  `fetched ${fetched.records.map(({ value }) => value.toString()).join(', ')}; next offset ${fetched.nextOffset}`,
+);
 client.close();
 
 /** Sends plain records, which the broker encodes into a batch. */
 async function produce(values: string[]) {
   const records = values.map((value) => ({ value: Buffer.from(value) }));
-  const notReady = ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION', 'NOT_LEADER', 'LEADER_NOT_AVAILABLE'];
   for (let attempt = 1; ; attempt++) {
     const response = await call<ProduceResponse>('ProduceService', 'Produce', {
       acks: 'ACKS_ALL',
@@ -58,7 +60,7 @@ async function produce(values: string[]) {
     // Each partition succeeds or fails separately. A new topic may need a moment to get a leader.
     const [{ receipt, failure }] = response.partitions;
     if (receipt !== undefined) return receipt;
-    if (attempt === 50 || !notReady.includes(failure?.code ?? ''))
+    if (attempt === 50 || failure?.retriable !== true || failure.maybeWritten)
       throw new Error(failure?.message);
     await sleep(100);
   }

@@ -17,7 +17,7 @@ export const envelopeKind = { call: 1, reply: 2, error: 3, notice: 4 } as const;
 export const envelopeBytes = 12;
 const maxTextLength = 4096;
 /** Messages up to this size cannot fill the link's buffer, even at the concurrent call limit. */
-const maxSmallMessageBytes = 4096;
+export const maxSmallMessageBytes = 4096;
 
 export interface Envelope {
   readonly kind: number;

@@ -97,6 +97,12 @@ export const limits = {
    * of 1,000 partitions each.
    */
   maxPendingWrites: 262_144,
+  /** Memory of requests in flight to other leaders. Above this, forwarding fails with OVERLOADED. */
+  maxLeaderForwardBytes: 32 * MiB,
+  /** Fetched batches waiting to be decoded into plain records. More fail with OVERLOADED. */
+  maxUndecodedBytes: 64 * MiB,
+  /** Plain records per fetch response. The client continues from the next offset. */
+  maxPlainFetchRecords: 10_000,
 
   // Peer links
 

@@ -27,8 +27,9 @@ export interface RpcStatus {
 export const okStatus: RpcStatus = { code: 0, message: '' };
 
 const domain = 'highwater';
-/** The ErrorInfo metadata key of the outcome. No fact may use this name. */
+/** Reserved ErrorInfo metadata keys. No fact may use these names. */
 const outcomeKey = 'outcome';
+const retriableKey = 'retriable';
 /**
  * Longer strings are truncated. A status travels in HTTP/2 headers, which many clients limit to 8
  * KiB, and percent-encoding triples each non-ASCII byte.
@@ -75,6 +76,7 @@ export function errorToStatus(thrown: unknown): RpcStatus {
     Object.entries(error.facts).map(([key, value]) => [key, truncate(value)]),
   );
   metadata.set(outcomeKey, error.outcome);
+  metadata.set(retriableKey, String(error.retriable));
   return {
     code,
     message,
@@ -90,7 +92,9 @@ export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterErr
   const info = status.details === undefined ? undefined : decodeErrorDetails(status.details);
   const code = foreignCodes.get(status.code) ?? 'INTERNAL';
   if (info !== undefined && info.domain === domain) {
-    const facts = Object.fromEntries([...info.metadata].filter(([key]) => key !== outcomeKey));
+    const facts = Object.fromEntries(
+      [...info.metadata].filter(([key]) => key !== outcomeKey && key !== retriableKey),
+    );
     const outcome = readOutcome(info.metadata.get(outcomeKey));
     if (isErrorCode(info.reason))
       return new HighwaterError(info.reason, status.message, {

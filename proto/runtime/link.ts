@@ -26,7 +26,14 @@ export interface PeerAddress {
 }
 
 /** What a logical stream carries. The receiving node has one acceptor for each kind. */
-export const linkStreamKinds = ['raft', 'control', 'metadata', 'replication', 'telemetry'] as const;
+export const linkStreamKinds = [
+  'raft',
+  'control',
+  'metadata',
+  'replication',
+  'telemetry',
+  'forward',
+] as const;
 export type LinkStreamKind = (typeof linkStreamKinds)[number];
 
 /** A node's end of all its links, shared by its broker and controller roles. */

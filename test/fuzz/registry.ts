@@ -21,5 +21,6 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
   'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
   'console-fields': async () => (await import('./targets/console-fields.ts')).consoleFieldsTarget,
+  'cli-values': async () => (await import('./targets/settings.ts')).cliValuesTarget,
   settings: async () => (await import('./targets/settings.ts')).settingsTarget,
 };

@@ -140,7 +140,7 @@ async function administerCluster({ admin }: Client, leader: number): Promise<voi
   const { controller = 1 } = await admin.describeCluster();
   await admin.transferController(otherThan(controller, [1, 2, 3]));
   await expectRejection('INVALID_VOTERS', admin.addVoter(4, { timeoutMs: 5_000 }));
-  await admin.finaliseFeatures();
+  await admin.finalizeFeatures();
   await admin.remove(4);
 }
 

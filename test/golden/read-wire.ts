@@ -92,6 +92,9 @@ function decodeMessageKinds(frame: Frame, reading: DecodeContext): string[] {
       return [];
   }
   switch (reading.kinds.get(streamId)) {
+    case 'forward':
+      // These streams carry the public messages, which the gRPC capture covers.
+      return [];
     case 'raft':
       return [`raft ${decodeMessage(header, payload).body.kind}`];
     case 'control':

@@ -115,7 +115,7 @@ describe('CLI topic, produce and consume commands', () => {
     const ticking = setInterval(() => child.stdin?.write('more\n'), 100);
     await new Promise<void>((resolve) => {
       child.stderr?.on('data', (chunk: Buffer) => {
-        if (/\d+ records written\n/.test(chunk.toString())) resolve();
+        if (/\d+ records? written\n/.test(chunk.toString())) resolve();
       });
     });
     clearInterval(ticking);

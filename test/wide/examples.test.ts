@@ -47,7 +47,7 @@ it.each([
       expect.stringMatching(/^node \d is a follower and served ann: blue$/),
     ],
   ],
-  ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched 2 records; next offset 2']],
+  ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched book, lamp; next offset 2']],
 ])('example %s prints the expected output', async (program, lines) => {
   const { code, out, err } = await run(['--import', 'tsx', program]);
   expect(err).toBe('');

@@ -32,7 +32,7 @@ export interface FetchLimits {
 /** For each requested partition, its reader or the failure that prevents reading it. */
 type FetchEntry = PartitionReader | PartitionData;
 
-const maxWaitMs = 60_000;
+export const maxFetchWaitMs = 60_000;
 
 export class DelayedFetch {
   readonly #entries: readonly FetchEntry[];
@@ -70,7 +70,7 @@ export class DelayedFetch {
     this.#account = budget.open(context.connection);
     this.#scheduler = new ReadScheduler(budget, this.#account, () => this.#wake?.());
     for (const reader of this.#readers) this.#scheduler.add(reader);
-    this.#waitMs = Math.min(request.maxWaitMs, maxWaitMs);
+    this.#waitMs = Math.min(request.maxWaitMs, maxFetchWaitMs);
     this.#hardBytes = request.maxResponseBytes - entries.length * partitionOverheadBytes;
     this.#softBytes = Math.min(request.maxBytes, Math.max(1, this.#hardBytes));
     this.#minBytes = Math.min(Math.max(1, request.minBytes), this.#softBytes);

@@ -94,7 +94,7 @@ export function totalBatchBytes(results: readonly PartitionData[]): number {
   return results.reduce((sum, { batchBytes }) => sum + batchBytes, 0);
 }
 
-function unreadable(read: PartitionRead, failure: Failure): PartitionData {
+export function unreadable(read: PartitionRead, failure: Failure): PartitionData {
   return {
     topicId: read.topicId,
     partition: read.partition,

@@ -4,16 +4,29 @@ import type * as wire from '../../../proto/generated/highwater/v1/fetch.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { totalBatchBytes } from '../../api/fetch/fetch-api.ts';
+import { FetchApi, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
 import type { OffsetQuery } from '../../api/fetch/offsets-api.ts';
-import type { PartitionData, ReadLevel } from '../../api/fetch/partition-reader.ts';
-import { bareResultBytes, type Failure, failureDetailBytes } from '../../api/request.ts';
+import {
+  type PartitionData,
+  partitionOverheadBytes,
+  type ReadLevel,
+} from '../../api/fetch/partition-reader.ts';
+import {
+  bareResultBytes,
+  type Failure,
+  failureDetailBytes,
+  type RequestContext,
+} from '../../api/request.ts';
 import type { MethodRouter } from './method-router.ts';
 
 const defaultMaxBytes = 1024 * 1024;
+const spareFailureBytes = 32 * 1024;
 
-export function registerFetchService(router: MethodRouter, { fetch, offsets }: BrokerApi): void {
-  router.unary(fetchService.fetch, async (context, request) => {
+export function fetchHandler(fetch: FetchApi) {
+  return async (
+    context: RequestContext,
+    request: wire.FetchRequest,
+  ): Promise<wire.FetchResponse> => {
     const results = await fetch.fetch(context, {
       ...request,
       level: decodeLevel(request.level) ?? 'session',
@@ -24,6 +37,25 @@ export function registerFetchService(router: MethodRouter, { fetch, offsets }: B
     return encodeResponse(
       fitFailures(results, limits.maxClientMessageBytes - totalBatchBytes(results)),
     );
+  };
+}
+
+export function registerFetchService(
+  router: MethodRouter,
+  { fetch, plain, offsets }: BrokerApi,
+): void {
+  router.unary(fetchService.fetch, fetchHandler(fetch));
+  router.unary(fetchService.fetchRecords, async (context, request) => {
+    const results = await plain.fetch(context, {
+      ...request,
+      level: decodeLevel(request.level) ?? 'leader',
+      maxBytes: request.maxBytes || defaultMaxBytes,
+    });
+    // Records leave this much space per partition, and stock clients accept slightly more in total.
+    const reservedBytes = results.length * partitionOverheadBytes + spareFailureBytes;
+    return {
+      partitions: fitFailures(results, Math.min(reservedBytes, limits.maxClientMessageBytes)),
+    };
   });
   router.stream(fetchService.fetchStream, {
     open: fetch.openSession.bind(fetch),

@@ -5,21 +5,26 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import type { Acks } from '../../../proto/model/acks.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { ProduceApi } from '../../api/produce/produce-api.ts';
 import type {
   PartitionWrite,
   ProduceRequest,
   ProduceResponse,
   WriteResult,
 } from '../../api/produce/produce-request.ts';
+import type { RequestContext } from '../../api/request.ts';
 import type { MethodRouter } from './method-router.ts';
 
 const defaultTimeoutMs = 30_000;
 
-export function registerProduceService(router: MethodRouter, { produce }: BrokerApi): void {
+export function produceHandler(api: Pick<ProduceApi, 'produce'>) {
   // Not an async function, whose suspended frame could retain the request until it is acknowledged.
-  router.unary(produceService.produce, (context, request) =>
-    produce.produce(context, decodeRequest(request)).then(encodeResponse),
-  );
+  return (context: RequestContext, request: wire.ProduceRequest): Promise<wire.ProduceResponse> =>
+    api.produce(context, decodeRequest(request)).then(encodeResponse);
+}
+
+export function registerProduceService(router: MethodRouter, { produce, plain }: BrokerApi): void {
+  router.unary(produceService.produce, produceHandler(plain));
   router.stream(produceService.produceStream, {
     open: produce.openSession.bind(produce),
     decode: decodeRequest,

@@ -1,5 +1,6 @@
 /** `highwater dev`: runs a local cluster with a web console that can inject faults. */
 import { join, resolve } from 'node:path';
+import { parseBoundedInteger } from '../../../client/cli/arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -21,6 +22,7 @@ import {
   defaultClientPort,
   devLayout,
   devSettings,
+  requirePort,
 } from './layout.ts';
 
 const readyTimeoutMs = 60_000;
@@ -30,8 +32,16 @@ export const devCommand: Command = {
   options: [
     {
       name: 'nodes',
+      short: 'n',
       value: 'COUNT',
       description: 'Number of nodes (default: 3, or the number already in --data).',
+    },
+    {
+      name: 'port',
+      short: 'p',
+      value: 'PORT',
+      description:
+        'Client port of the first node. The other listeners use the ports after it (default: 9092 if free).',
     },
     { name: 'processes', description: 'Run each node in its own process.' },
     {
@@ -75,7 +85,7 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
   const count = nodeCount(context);
   const data = context.option('data');
   const options = {
-    port: defaultClientPort,
+    port: await firstPort(context, data),
     ...(count === undefined ? {} : { nodes: count }),
     ...(data === undefined ? {} : { data: resolve(data) }),
   };
@@ -97,7 +107,8 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
 async function runProcesses(context: CommandContext): Promise<number> {
   const directory = resolve(context.option('data') ?? './data');
   const count = nodeCount(context);
-  const layout = await devLayout(directory, { count, port: defaultClientPort, hasProxies: true });
+  const port = await firstPort(context, directory);
+  const layout = await devLayout(directory, { count, port, hasProxies: true });
   const lock = await nodeFileSystem({}).lock(join(directory, 'cluster.lock'));
   if (lock === undefined)
     throw new HighwaterError(
@@ -210,6 +221,17 @@ function printBanner(output: Output, { dashboard, brokers, ms }: Banner): void {
     'Or start sample traffic in the web console, and kill a node. Press Ctrl-C to stop the cluster.',
   );
   if (output.isJson) output.value({ dashboard, brokers });
+}
+
+async function firstPort(context: CommandContext, directory: string | undefined): Promise<number> {
+  const text = context.option('port');
+  if (text === undefined) return defaultClientPort;
+  const port = parseBoundedInteger(text, '--port', 65_535);
+  await requirePort(directory, port, {
+    count: nodeCount(context),
+    hasProxies: context.has('processes'),
+  });
+  return port;
 }
 
 function nodeCount(context: CommandContext): number | undefined {

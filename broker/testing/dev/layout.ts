@@ -50,17 +50,42 @@ export const defaultClientPort = 9092;
 
 /** Loads the directory's layout, or creates one. */
 export async function devLayout(directory: string, options: DevLayoutOptions): Promise<DevLayout> {
-  const { count, port, hasProxies = false } = options;
+  const { count, port } = options;
   const path = join(directory, layoutFile);
   if (existsSync(path)) return readLayout(path, directory, count);
   const nodes = count ?? 3;
-  const ports = await freePorts(nodes * (hasProxies ? 4 : 3) + 1, port);
+  const ports = await freePorts(portCount(options), port);
   await makeDirectories(directory);
   // Write atomically. The rename becomes durable when the first node starts in this directory.
   const text = `${JSON.stringify({ nodes, ports } satisfies SavedLayout)}\n`;
   writeFileSync(`${path}.tmp`, text, { flush: true });
   renameSync(`${path}.tmp`, path);
   return expandLayout(directory, { nodes, ports });
+}
+
+function portCount({ count = 3, hasProxies = false }: DevLayoutOptions): number {
+  return count * (hasProxies ? 4 : 3) + 1;
+}
+
+/** Throws unless the cluster can start at exactly `port`. `devLayout` would fall back to others. */
+export async function requirePort(
+  directory: string | undefined,
+  port: number,
+  options: DevLayoutOptions,
+): Promise<void> {
+  if (directory !== undefined && existsSync(join(directory, layoutFile))) {
+    const saved = (await devLayout(directory, options)).nodes[0]?.grpc;
+    if (saved === `127.0.0.1:${port}`) return;
+    throw new UsageError(
+      `--port ${port}: the cluster in ${directory} must keep its address ${saved}; omit --port or choose another --data`,
+    );
+  }
+  const count = portCount(options);
+  const last = port + count - 1;
+  if (last > 65_535 || (await freePorts(count, port))[0] !== port)
+    throw new UsageError(
+      `--port ${port}: the cluster needs ports ${port} to ${last}, which are not all available`,
+    );
 }
 
 function readLayout(path: string, directory: string, count: number | undefined): DevLayout {

@@ -14,11 +14,12 @@ import { type Command, type CommandContext, type CommandOption, exitCodes } from
 import { clusterOptions, withClient } from '../connection.ts';
 import { LatencyHistogram, sharedNow } from '../load/latency-histogram.ts';
 import { runOpenLoop } from '../load/open-loop.ts';
-import type { Output, Row } from '../output.ts';
+import { type Output, plural, type Row } from '../output.ts';
 import { createRetryReporter, interruptGraceMs } from '../progress.ts';
+import { toBaseUnit } from '../units.ts';
 
 const writeOptions: readonly CommandOption[] = [
-  { name: 'record-bytes', value: 'BYTES', description: 'Size of each value.', default: '1024' },
+  { name: 'record-bytes', value: 'SIZE', description: 'Size of each value.', default: '1KiB' },
   {
     name: 'acks',
     value: 'LEVEL',
@@ -27,6 +28,7 @@ const writeOptions: readonly CommandOption[] = [
   },
   {
     name: 'compression',
+    short: 'z',
     value: 'CODEC',
     description: `Compression codec: ${compressionNames.join(', ')}. Values are random bytes.`,
     default: 'none',
@@ -38,6 +40,7 @@ export const benchProduceCommand: Command = {
   options: [
     {
       name: 'records',
+      short: 'n',
       value: 'NUMBER',
       description: 'Number of records to send.',
       default: '1000000',
@@ -69,6 +72,7 @@ export const benchConsumeCommand: Command = {
   options: [
     {
       name: 'records',
+      short: 'n',
       value: 'NUMBER',
       description: 'Maximum number of records to read (default all).',
     },
@@ -97,6 +101,7 @@ async function benchProduce(context: CommandContext, client: Client): Promise<nu
   const maxInFlight = integerOption(context, 'in-flight', 1) ?? 1;
   const { producer, values, valueBytes } = createLoadWriter(context, client);
   const progress = new LoadProgress(context.output, 'acknowledged');
+  const latency = new LatencyHistogram();
   const inFlight: Promise<SentBatch>[] = [];
   const awaitOldest = async (): Promise<void> => {
     const count = (await inFlight.shift())?.count ?? 0;
@@ -106,14 +111,21 @@ async function benchProduce(context: CommandContext, client: Client): Promise<nu
     const records: ProducerRecord[] = [];
     for (const end = Math.min(total, sent + size); sent < end; sent++)
       records.push({ topic, value: values.at(sent) });
+    const startMs = performance.now();
     const send = producer.sendBatch(records);
     // The send is awaited later. Until then, a failure must not become an unhandled rejection.
-    send.catch(() => undefined);
+    send.then(
+      () => latency.record(performance.now() - startMs),
+      () => undefined,
+    );
     inFlight.push(send);
     if (inFlight.length >= maxInFlight) await awaitOldest();
   }
   while (inFlight.length > 0) await awaitOldest();
-  context.output.value(progress.summary());
+  progress.printSummary(latency);
+  context.output.print(
+    'Latency is per send call at full load, including queueing. For a fixed rate, run "highwater bench latency".',
+  );
   return context.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
 }
 
@@ -134,7 +146,7 @@ async function benchConsume(context: CommandContext, client: Client): Promise<nu
     progress.add(records, bytes);
     if (progress.records >= total) break;
   }
-  context.output.value(progress.summary());
+  progress.printSummary();
   return exitCodes.ok;
 }
 
@@ -169,15 +181,8 @@ async function benchLatency(context: CommandContext, client: Client): Promise<nu
       );
     },
   });
-  const { p50, p99, p999, max } = latency.summary();
-  context.output.value({
-    ...progress.summary(),
-    failed,
-    p50Ms: p50,
-    p99Ms: p99,
-    p999Ms: p999,
-    maxMs: max,
-  });
+  progress.printSummary(latency, { failed });
+  if (failed > 0) context.output.print(`${plural(failed, 'send')} failed.`);
   if (failure !== undefined) throw failure;
   return signal.aborted ? exitCodes.interrupted : exitCodes.ok;
 }
@@ -192,7 +197,7 @@ function createLoadWriter(context: CommandContext, client: Client): LoadWriter {
   const acks = choiceOption(context, 'acks', acksLevels) ?? 'all';
   const compression = choiceOption(context, 'compression', compressionNames) ?? 'none';
   // Random values do not compress, so the batch size limit applies with any codec.
-  const size = context.option('record-bytes') ?? '';
+  const size = toBaseUnit(context.option('record-bytes') ?? '', 'bytes', '--record-bytes');
   const valueBytes = parseBoundedInteger(size, '--record-bytes', limits.maxBatchBytes);
   const producer = client.producer({ acks, compression, onRetry: createRetryReporter(context) });
   context.signal.addEventListener(
@@ -230,21 +235,37 @@ class LoadProgress {
     const now = performance.now();
     if (now - this.#reportedAt < reportIntervalMs) return;
     const rate = ((this.#records - this.#reportedRecords) / (now - this.#reportedAt)) * 1000;
-    this.#output.note(`${this.#records} records ${this.#label}, ${Math.round(rate)} records/s`);
+    this.#output.note(
+      `${plural(this.#records, 'record')} ${this.#label}, ${Math.round(rate)} records/s`,
+    );
     this.#reportedAt = now;
     this.#reportedRecords = this.#records;
   }
 
-  summary(): Row {
+  printSummary(latency?: LatencyHistogram, extra: Row = {}): void {
     const seconds = (performance.now() - this.#startedAt) / 1000;
     const cpu = process.cpuUsage(this.#cpuAtStart);
-    return {
+    const totals = {
       records: this.#records,
       seconds: threeFigures(seconds),
       recordsPerSecond: Math.round(this.#records / seconds),
       megabytesPerSecond: threeFigures(this.#bytes / 1e6 / seconds),
       clientCpuSeconds: threeFigures((cpu.user + cpu.system) / 1e6),
     };
+    const sentence = `${plural(totals.records, 'record')} ${this.#label} in ${totals.seconds} s: ${totals.recordsPerSecond} records/s, ${totals.megabytesPerSecond} MB/s, using ${totals.clientCpuSeconds} s of client CPU.`;
+    if (latency === undefined) return this.#output.result(sentence, totals);
+    const { p50, p99, p999, max } = latency.summary();
+    const percentiles = Object.entries({ p50, p99, 'p99.9': p999, max }).map(
+      ([name, ms]) => `${name} ${threeFigures(ms)} ms`,
+    );
+    this.#output.result(`${sentence}\nLatency: ${percentiles.join(', ')}.`, {
+      ...totals,
+      ...extra,
+      p50Ms: p50,
+      p99Ms: p99,
+      p999Ms: p999,
+      maxMs: max,
+    });
   }
 }
 

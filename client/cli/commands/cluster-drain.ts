@@ -1,9 +1,11 @@
 /** `highwater cluster drain`: transfers all partition leaderships away from a broker. */
+
 import type { DrainProgress, LeavingProgress } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
 import { nodeArgument } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
+import { plural } from '../output.ts';
 import { pollUntilZero } from '../progress.ts';
 
 /** Consecutive blocked polls to tolerate, since a replica may be about to rejoin the ISR. */
@@ -23,7 +25,12 @@ export const clusterDrainCommand: Command = {
       const { leadersLeft, withoutSuccessor, isLeaving } = context.has('undo')
         ? { ...(await client.admin.drain(node, { signal, undo: true })), isLeaving: false }
         : await drainAndWait(client, node, context);
-      context.output.value({ node, leadersLeft });
+      const state =
+        leadersLeft === 0 ? 'is drained and leads no partitions' : 'is not fully drained';
+      context.output.result(`Node ${node} ${isLeaving ? state : 'is no longer being drained'}.`, {
+        node,
+        leadersLeft,
+      });
       if (context.has('undo')) return exitCodes.ok;
       if (!isLeaving) {
         context.output.note(
@@ -70,7 +77,7 @@ async function drainAndWait(
     await pollUntilZero(
       context,
       countRemaining,
-      (count) => `node ${node} still leads ${count} partitions`,
+      (count) => `node ${node} still leads ${plural(count, 'partition')}`,
     );
   } catch (caught) {
     const hint = `The drain continues in the background. To cancel it, run "highwater cluster drain ${node} --undo".`;

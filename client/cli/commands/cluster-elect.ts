@@ -3,6 +3,7 @@
 import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { nodeList } from '../../admin/blockers.ts';
 import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
 import type { PartitionRef } from '../../admin/reassignments.ts';
 import type { PartitionInfo, TopicInfo } from '../../admin/topic-admin.ts';
@@ -171,7 +172,7 @@ function warnAboutUnresponsive(
     before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
   if (unresponsive.length === 0) return;
   output.note(
-    `${topic}/${partition} has no leader, and node ${unresponsive.join(', ')} has not responded. Records stored only there are not counted, and an unclean election would lose them.`,
+    `${topic}/${partition} has no leader, and ${nodeList(unresponsive, ' has', ' have')} not responded. Records stored only there are not counted, and an unclean election would lose them.`,
   );
 }
 
@@ -186,12 +187,16 @@ function printTransferPreview(
   const { wanted, blockedReason } = preview;
   const isInSync = wanted !== undefined && isr.includes(wanted);
   const facts = { ...target, leader, wanted, isInSync };
-  output.value(blockedReason === undefined ? facts : { ...facts, blockedReason });
+  if (output.isJson)
+    output.value(blockedReason === undefined ? facts : { ...facts, blockedReason });
   if (wanted === leader)
     output.print(`node ${wanted} already leads ${target.topic}/${target.partition}`);
   else if (blockedReason !== undefined)
     output.print(`Leadership would not be transferred: node ${wanted} ${blockedReason}.`);
-  else if (isInSync) output.print('Leadership would be transferred without data loss.');
+  else if (isInSync)
+    output.print(
+      `Leadership would be transferred without data loss, from node ${leader} to node ${wanted}.`,
+    );
   else
     output.print(`Node ${wanted} is not in the ISR. The transfer would wait for it to catch up.`);
 }
@@ -372,7 +377,7 @@ function reportStillLeaderless(output: Output, leaderless: readonly Attempt[]): 
   if (blocked.length === 0) return;
   const nodes = [...new Set(blocked.flatMap(({ awaited }) => awaited))].toSorted((a, b) => a - b);
   output.note(
-    `Node ${nodes.join(', ')} has not responded for ${summarize(blocked)}, so records stored only there are not counted. To elect a leader anyway and lose those records, list the node in --without.`,
+    `${nodeList(nodes, ' has', ' have').replace('node', 'Node')} not responded for ${summarize(blocked)}, so records stored only there are not counted. To elect a leader anyway and lose those records, list ${nodes.length === 1 ? 'the node' : 'the nodes'} in --without.`,
   );
 }
 

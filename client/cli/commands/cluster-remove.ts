@@ -1,4 +1,6 @@
 /** `highwater cluster remove`: reassigns all replicas of a broker and then unregisters it. */
+
+import { nodeList } from '../../admin/blockers.ts';
 import {
   isBlocked,
   type LeavingProgress,
@@ -8,6 +10,7 @@ import type { Client } from '../../client.ts';
 import { nodeArgument } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
+import { plural } from '../output.ts';
 import { pollUntilZero } from '../progress.ts';
 
 /** Consecutive blocked polls to tolerate, since a fenced node may be about to return. */
@@ -25,7 +28,10 @@ export const clusterRemoveCommand: Command = {
       const node = nodeArgument(context);
       const { output } = context;
       const { replicasLeft, kept, isLeaving } = await removeAndWait(client, node, context);
-      output.value({ node, replicasLeft });
+      output.result(`Node ${node} has ${plural(replicasLeft, 'replica')} left.`, {
+        node,
+        replicasLeft,
+      });
       if (!isLeaving) {
         output.note(
           `The removal was cancelled by another client. Node ${node} keeps its remaining replicas.`,
@@ -35,8 +41,7 @@ export const clusterRemoveCommand: Command = {
       if (replicasLeft === 0) return exitCodes.ok;
       output.note(`These replicas cannot be moved off node ${node}:`);
       for (const { topic, partition, replicas, waitsFor, blockedReason } of kept) {
-        const fenced =
-          waitsFor.length === 0 ? [] : [`is waiting for fenced node ${waitsFor.join(', ')}`];
+        const fenced = waitsFor.length === 0 ? [] : [`is waiting for fenced ${nodeList(waitsFor)}`];
         const reason =
           fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
         output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);
@@ -83,7 +88,7 @@ async function removeAndWait(
     await pollUntilZero(
       context,
       countRemaining,
-      (count) => `node ${node} still holds ${count} replicas`,
+      (count) => `node ${node} still holds ${plural(count, 'replica')}`,
     );
   } catch (caught) {
     if (progress === undefined) throw caught;

@@ -94,25 +94,27 @@ export const clusterReassignCommand: Command = {
 };
 
 export const clusterFeaturesCommand: Command = {
-  positionals: ['[finalise]', '[level]'],
+  positionals: ['[finalize]', '[level]'],
   options: clusterOptions,
-  examples: ['highwater cluster features', 'highwater cluster features finalise'],
+  examples: ['highwater cluster features', 'highwater cluster features finalize'],
   run: (context) =>
     withClient(context, async (client) => {
       const [action, level] = context.positionals;
       const limits = { signal: context.signal };
       if (action === undefined) {
         const { featureLevel } = await client.admin.describeCluster(limits);
-        context.output.value({ featureLevel });
+        context.output.result(`The cluster is at feature level ${featureLevel}.`, { featureLevel });
         return exitCodes.ok;
       }
-      if (action !== 'finalise')
+      if (action !== 'finalize')
         throw new UsageError(
-          `unknown action "${action}": expected "finalise [level]" or no arguments`,
+          `unknown action "${action}": expected "finalize [level]" or no arguments`,
         );
       const targetLevel = level === undefined ? 0 : parseInteger(level, 'level', 1);
-      const result = await client.admin.finaliseFeatures(targetLevel, limits);
-      context.output.value({ featureLevel: result.level });
+      const result = await client.admin.finalizeFeatures(targetLevel, limits);
+      context.output.result(`Feature level ${result.level} is finalized.`, {
+        featureLevel: result.level,
+      });
       if (result.blockedReason !== undefined)
         context.output.note(
           `Some nodes support a higher feature level, but ${result.blockedReason}.`,
@@ -123,7 +125,7 @@ export const clusterFeaturesCommand: Command = {
 
 export const clusterEventsCommand: Command = {
   options: [
-    { name: 'follow', description: 'Keep printing new events as they occur.' },
+    { name: 'follow', short: 'f', description: 'Keep printing new events as they occur.' },
     { name: 'from', value: 'SEQUENCE', description: 'Start at this sequence number.' },
     {
       name: 'kind',

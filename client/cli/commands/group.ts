@@ -1,11 +1,11 @@
 /** `highwater group list|describe|reset|delete`. */
+
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { GroupInfo, GroupSummaryInfo } from '../../admin/group-admin.ts';
 import { ignoreUnavailable } from '../../admin/statistics.ts';
 import type { Client } from '../../client.ts';
-import type { ReadStart } from '../../reader/reader-options.ts';
-import { integerOption, parseTimestamp } from '../arguments.ts';
+import { integerOption, positionGrammar, positionOption } from '../arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -14,7 +14,8 @@ import {
   UsageError,
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import type { Row } from '../output.ts';
+import { plural, type Row } from '../output.ts';
+import { confirmDeletion, yesOption } from '../stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
 const lagTimeoutMs = 10_000;
@@ -52,7 +53,7 @@ export const groupDescribeCommand: Command = {
       const group = await client.groups.describe(name, { signal: context.signal });
       const { state, generation, assignor, members } = group;
       context.output.print(
-        `${name}: ${state}, ${members.length} members, generation ${generation}, ${assignor}`,
+        `Group "${name}" is ${state} with ${plural(members.length, 'member')} (generation ${generation}${assignor === '' ? '' : `, ${assignor} assignor`}).`,
       );
       if (context.has('members'))
         context.output.rows(
@@ -74,27 +75,33 @@ export const groupResetCommand: Command = {
     {
       name: 'to',
       value: 'POSITION',
-      description:
-        'New position: earliest, latest, an offset, last:COUNT, time:MS or time:ISO. A bare date is UTC; a time without a zone is local.',
+      description: `New position: ${positionGrammar}.`,
     },
-    { name: 'partition', value: 'NUMBER', description: 'Reset only this partition (default all).' },
+    {
+      name: 'partition',
+      short: 'p',
+      value: 'NUMBER',
+      description: 'Reset only this partition (default all).',
+    },
     { name: 'dry-run', description: 'Show the new offsets without committing them.' },
     ...clusterOptions,
   ],
   examples: [
     'highwater group reset billing orders --to earliest --dry-run',
-    'highwater group reset billing orders --to time:2026-01-31T12:00:00Z',
+    'highwater group reset billing orders --to -1h',
     'highwater group reset billing orders --partition 3 --to 1200',
   ],
   run: (context) =>
     withClient(context, async (client) => {
       const [group = '', topic = ''] = context.positionals;
       const partition = integerOption(context, 'partition', 0);
+      const to = positionOption(context, 'to');
+      if (to === undefined) throw new UsageError(`--to is required: expected ${positionGrammar}`);
       const steps = await client.groups.reset(
         group,
         {
           topic,
-          to: parseResetPosition(context),
+          to,
           dryRun: context.has('dry-run'),
           ...(partition === undefined ? {} : { partition }),
         },
@@ -111,13 +118,15 @@ export const groupResetCommand: Command = {
 
 export const groupDeleteCommand: Command = {
   positionals: ['<group>'],
-  options: clusterOptions,
+  options: [yesOption, ...clusterOptions],
   examples: ['highwater group delete billing'],
   run: (context) =>
     withClient(context, async (client) => {
       const [group = ''] = context.positionals;
+      if (!(await confirmDeletion(context, `group "${group}" and its committed offsets`)))
+        return exitCodes.failed;
       await client.groups.delete(group, { signal: context.signal });
-      context.output.value({ group, deleted: true });
+      context.output.result(`Deleted group "${group}".`, { group, deleted: true });
       return exitCodes.ok;
     }),
 };
@@ -139,7 +148,7 @@ async function reportDryRun(
   );
   if (members > 0)
     output.note(
-      `group "${group}" has ${members} active members; stop them before resetting its offsets`,
+      `group "${group}" has ${plural(members, 'active member')}; stop them before resetting its offsets`,
     );
 }
 
@@ -190,19 +199,4 @@ function lagRows({ partitions }: GroupInfo): Row[] {
     lagMs: info.lagMs === undefined ? undefined : Math.round(info.lagMs),
     member: info.member,
   }));
-}
-
-function parseResetPosition(context: CommandContext): ReadStart {
-  const text = context.option('to');
-  if (text === undefined)
-    throw new UsageError('--to is required: specify the position to reset the group to');
-  if (text === 'earliest' || text === 'latest') return text;
-  if (/^\d{1,16}$/.test(text)) return { offset: BigInt(text) };
-  const [kind, rest] = [text.slice(0, text.indexOf(':')), text.slice(text.indexOf(':') + 1)];
-  if (kind === 'last' && /^\d{1,16}$/.test(rest)) return { last: Number(rest) };
-  const timestamp = /^\d{1,15}$/.test(rest) ? Number(rest) : parseTimestamp(rest);
-  if (kind === 'time' && timestamp !== undefined) return { timestamp };
-  throw new UsageError(
-    `--to ${JSON.stringify(text)}: expected earliest, latest, an offset, last:COUNT or time:WHEN`,
-  );
 }

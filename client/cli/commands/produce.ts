@@ -1,4 +1,5 @@
 /** `highwater produce`: writes each line of standard input to a topic. */
+
 import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -16,6 +17,7 @@ import {
   UsageError,
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
+import { plural } from '../output.ts';
 import { createRetryReporter, interruptGraceMs } from '../progress.ts';
 import { parseRecordJson } from '../record-json.ts';
 import { readStdin, splitLines } from '../stdin.ts';
@@ -33,7 +35,7 @@ export const produceCommand: Command = {
         'Input format: lines (each line is a value) or ndjson (each line is {"key","value","headers","partition"}).',
       default: 'lines',
     },
-    { name: 'key', value: 'KEY', description: 'Key for records that have none.' },
+    { name: 'key', short: 'k', value: 'KEY', description: 'Key for records that have none.' },
     {
       name: 'key-separator',
       value: 'TEXT',
@@ -42,12 +44,14 @@ export const produceCommand: Command = {
     },
     {
       name: 'headers',
+      short: 'H',
       value: 'NAME=VALUE',
       description: 'Header for records that have no headers of their own. Repeatable.',
       repeated: true,
     },
     {
       name: 'partition',
+      short: 'p',
       value: 'NUMBER',
       description: 'Write all records to this partition, overriding the input.',
     },
@@ -59,6 +63,7 @@ export const produceCommand: Command = {
     },
     {
       name: 'compression',
+      short: 'z',
       value: 'CODEC',
       description: `Compression codec: ${compressionNames.join(', ')}.`,
       default: 'none',
@@ -100,7 +105,7 @@ export const produceCommand: Command = {
       const { writtenCount, failedCount } = writer;
       if (context.signal.aborted && failedCount > 0) {
         context.output.note(
-          `${writtenCount} records written to ${topic}; ${failedCount} were not acknowledged and may or may not have been written`,
+          `${plural(writtenCount, 'record')} written to ${topic}; ${plural(failedCount, 'was', 'were')} not acknowledged and may or may not have been written`,
         );
         return exitCodes.interrupted;
       }
@@ -109,7 +114,7 @@ export const produceCommand: Command = {
       if (written === 0) await client.admin.describeTopic(topic, { signal: context.signal });
       const outcome = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
       if (context.output.isJson) context.output.value({ topic, written, degraded });
-      else context.output.note(`${written} records ${outcome}${degradedNote(degraded)}`);
+      else context.output.note(`${plural(written, 'record')} ${outcome}${degradedNote(degraded)}`);
       return context.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
     }),
 };
@@ -121,9 +126,10 @@ function degradedNote(degraded: number): string {
 
 /** Helps the user resume after a failure. Lines after a failed record may have been written. */
 function describePartialWrite({ writtenCount, failedCount }: BulkWriter): string {
+  const written = `${plural(writtenCount, 'record was', 'records were')} written`;
   return failedCount === 0
-    ? `${writtenCount} records were written before this error:`
-    : `${writtenCount} records were written${writtenCount > 0 ? ' (not necessarily the first ones)' : ''} and ${failedCount} were not acknowledged:`;
+    ? `${written} before this error:`
+    : `${written}${writtenCount > 0 ? ' (not necessarily the first ones)' : ''} and ${plural(failedCount, 'was', 'were')} not acknowledged:`;
 }
 
 /**
@@ -159,7 +165,8 @@ async function writeAll(
     if (context.signal.aborted) return;
     if (performance.now() - reportedAtMs < progressMs) continue;
     reportedAtMs = performance.now();
-    if (!context.output.isJson) context.output.note(`${writer.writtenCount} records written`);
+    if (!context.output.isJson)
+      context.output.note(`${plural(writer.writtenCount, 'record')} written`);
   }
 }
 

@@ -1,30 +1,48 @@
 /** `highwater topic create|list|describe|alter|delete`. */
+
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
+import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { planReplicationFactor } from '../../admin/core/replication-factor.ts';
+import type { PlannedMove } from '../../admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../admin/statistics.ts';
 import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList, parsePairs } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import type { Row } from '../output.ts';
+import { plural, type Row } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
+import { ReassignmentRunner } from '../reassignment-runner.ts';
+import { confirmDeletion, yesOption } from '../stdin.ts';
+import { toBaseUnit } from '../units.ts';
 
 const configOption = {
   name: 'config',
+  short: 'c',
   value: 'NAME=VALUE',
-  description: 'Set a topic setting. Repeatable.',
+  description:
+    'Set a topic setting. Accepts durations such as 7d and sizes such as 1GB. Repeatable.',
   repeated: true,
 } as const;
 
 /** How long `topic list` waits for current metadata. Longer than a controller election. */
 const listTimeoutMs = 10_000;
+const maxConcurrentReassignments = 10;
 
 export const topicCreateCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'partitions', value: 'COUNT', description: 'Number of partitions.', default: '1' },
+    {
+      name: 'partitions',
+      short: 'p',
+      value: 'COUNT',
+      description: 'Number of partitions.',
+      default: '1',
+    },
     {
       name: 'replication-factor',
+      short: 'r',
       value: 'COUNT',
       description: 'Replicas per partition (default 3, or the number of brokers if lower).',
     },
@@ -40,7 +58,7 @@ export const topicCreateCommand: Command = {
     ...clusterOptions,
   ],
   examples: [
-    'highwater topic create orders --partitions 6',
+    'highwater topic create orders -p 6 -r 3 -c retention.ms=7d',
     'highwater topic create audit --config flush=ack --config min.insync.replicas=2',
     'highwater topic create pinned --assign 1,2,3 --assign 2,3,1',
   ],
@@ -61,10 +79,16 @@ export const topicCreateCommand: Command = {
     };
     return withClient(context, async (client) => {
       const { topicId } = await client.admin.createTopic(topic, { signal: context.signal });
-      context.output.value(
-        topic.validateOnly ? { topic: name, created: false } : { topic: name, topicId },
-      );
-      if (topic.validateOnly) context.output.note('The request is valid. Nothing was changed.');
+      if (topic.validateOnly)
+        context.output.result('The request is valid. Nothing was changed.', {
+          topic: name,
+          created: false,
+        });
+      else
+        context.output.result(
+          `Created topic "${name}" with ${plural(assignment.length || topic.partitions, 'partition')}.`,
+          { topic: name, topicId },
+        );
       return exitCodes.ok;
     });
   },
@@ -148,21 +172,39 @@ export const topicAlterCommand: Command = {
     },
     {
       name: 'partitions',
+      short: 'p',
       value: 'COUNT',
       description: 'Increase the partition count to this total.',
+    },
+    {
+      name: 'replication-factor',
+      short: 'r',
+      value: 'COUNT',
+      description: 'Add or remove replicas of every partition, and wait for that to finish.',
     },
     ...clusterOptions,
   ],
   examples: [
-    'highwater topic alter orders --config retention.ms=86400000',
+    'highwater topic alter orders --config retention.ms=1d --config retention.bytes=1GB',
+    'highwater topic alter orders --replication-factor 3',
     'highwater topic alter orders --partitions 12',
   ],
   run(context) {
     const [name = ''] = context.positionals;
     const partitions = integerOption(context, 'partitions', 1);
     const changes = parseSettingChanges(context);
-    if (partitions === undefined && Object.keys(changes).length === 0)
-      throw new UsageError('nothing to change: specify --config, --reset or --partitions');
+    const factor = integerOption(context, 'replication-factor', 1);
+    const hasOtherChanges = partitions !== undefined || Object.keys(changes).length > 0;
+    if (factor !== undefined && hasOtherChanges)
+      throw new UsageError(
+        '--replication-factor cannot be combined with --config, --reset or --partitions; run them one after the other',
+      );
+    if (factor !== undefined)
+      return withClient(context, (client) => changeReplicationFactor(client, context, factor));
+    if (!hasOtherChanges)
+      throw new UsageError(
+        'nothing to change: specify --config, --reset, --partitions or --replication-factor',
+      );
     return withClient(context, async (client) => {
       const limits = { signal: context.signal };
       const changesSettings = Object.keys(changes).length > 0;
@@ -184,6 +226,7 @@ export const topicDeleteCommand: Command = {
   options: [
     {
       name: 'partition',
+      short: 'p',
       value: 'NUMBER',
       description: 'Partition to delete records from. Requires --before.',
     },
@@ -192,6 +235,7 @@ export const topicDeleteCommand: Command = {
       value: 'OFFSET',
       description: 'Delete only the records below this offset, and keep the topic.',
     },
+    yesOption,
     ...clusterOptions,
   ],
   examples: [
@@ -206,6 +250,13 @@ export const topicDeleteCommand: Command = {
       throw new UsageError('--partition and --before must be used together');
     return withClient(context, async (client) => {
       const limits = { signal: context.signal };
+      const subject =
+        before === undefined
+          ? `topic "${topic}" and all its records`
+          : `the records of ${topic}/${partition} below offset ${before}`;
+      // Report a misspelt name before asking about it.
+      if (context.isInteractive === true) await client.admin.describeTopic(topic, limits);
+      if (!(await confirmDeletion(context, subject))) return exitCodes.failed;
       if (partition === undefined || before === undefined) {
         await client.admin.deleteTopic(topic, limits);
         context.output.print(`Deleted topic "${topic}".`);
@@ -213,11 +264,82 @@ export const topicDeleteCommand: Command = {
       }
       const target = { topic, partition, before: BigInt(before) };
       const { logStartOffset } = await client.admin.deleteRecords(target, limits);
-      context.output.value({ topic, partition, logStartOffset });
+      context.output.result(`${topic}/${partition} now starts at offset ${logStartOffset}.`, {
+        topic,
+        partition,
+        logStartOffset,
+      });
       return exitCodes.ok;
     });
   },
 };
+
+async function changeReplicationFactor(
+  client: Client,
+  context: CommandContext,
+  factor: number,
+): Promise<number> {
+  const [topic = ''] = context.positionals;
+  const { output, signal } = context;
+  const runner = new ReassignmentRunner(
+    client,
+    output,
+    maxConcurrentReassignments,
+    `"highwater topic alter ${topic} -r ${factor}"`,
+  );
+  try {
+    // During a reassignment, a partition lists both its old and its new replicas.
+    const isReassigning = (await client.admin.reassignments({ signal })).some(
+      (move) => move.topic === topic,
+    );
+    if (isReassigning && (await runner.execute([], context)) === 'blocked') return exitCodes.failed;
+    const moves = await planReplicas(client, context, factor);
+    // The second run waits for removals, which the first only starts.
+    for (const planned of [moves, []])
+      if ((await runner.execute(planned, context)) === 'blocked') return exitCodes.failed;
+  } catch (caught) {
+    runner.reportUnfinished();
+    throw caught;
+  }
+  const { partitions } = await client.admin.describeTopic(topic, { signal });
+  const unchanged = partitions.filter(({ replicas }) => replicas.length !== factor).length;
+  if (unchanged > 0)
+    throw new HighwaterError(
+      'INVALID_REASSIGNMENT',
+      `${plural(unchanged, 'partition')} of "${topic}" did not reach replication factor ${factor}`,
+    );
+  output.result(`Topic "${topic}" now has replication factor ${factor}.`, {
+    topic,
+    replicationFactor: factor,
+  });
+  return exitCodes.ok;
+}
+
+async function planReplicas(
+  { admin }: Client,
+  { positionals: [topic = ''], signal }: CommandContext,
+  factor: number,
+): Promise<PlannedMove[]> {
+  const { partitions } = await admin.describeTopic(topic, { signal });
+  const cluster = await admin.describeCluster({ signal });
+  const brokers = cluster.brokers.map((broker) => ({
+    ...broker,
+    isServing: broker.state === 'active',
+  }));
+  const moves = planReplicationFactor(brokers, partitions, factor);
+  if (moves.every(({ to }) => to.length === factor))
+    return moves.map(({ partition, from, to }) => ({
+      topic,
+      partition: partitionNumber(partition),
+      from: from.map(nodeId),
+      to: to.map(nodeId),
+    }));
+  const active = brokers.filter(({ isServing }) => isServing).length;
+  throw new HighwaterError(
+    'INVALID_REPLICATION_FACTOR',
+    `--replication-factor ${factor}: the cluster has only ${plural(active, 'active broker')}`,
+  );
+}
 
 /** Rejects duplicates instead of letting the last one win: a wrong retention deletes data. */
 function parseSettings(context: CommandContext): [string, string][] {
@@ -226,7 +348,14 @@ function parseSettings(context: CommandContext): [string, string][] {
     ([name], index) => pairs.findIndex(([other]) => other === name) < index,
   );
   if (duplicate !== undefined) throw new UsageError(`--config sets ${duplicate[0]} more than once`);
-  return pairs;
+  return pairs.map(([name, value]) => {
+    const type = topicSettings.find((setting) => setting.name === name)?.type;
+    const unit = type?.kind === 'integer' ? type.unit : undefined;
+    return [
+      name,
+      unit === 'ms' || unit === 'bytes' ? toBaseUnit(value, unit, `--config ${name}`) : value,
+    ];
+  });
 }
 
 /**

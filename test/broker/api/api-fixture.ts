@@ -44,6 +44,7 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
     coordinator: undefined as never,
     storage: () => undefined,
     settings: [],
+    leaders: undefined as never,
     ...overrides,
     controller: overrides.controller as ControllerGateway,
   });

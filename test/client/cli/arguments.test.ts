@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { parseTimestamp } from '../../../client/cli/arguments.ts';
+import { parsePosition, parseTimestamp } from '../../../client/cli/arguments.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { groupResetCommand } from '../../../client/cli/commands/group.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
@@ -34,7 +34,7 @@ describe('parseTimestamp', () => {
   it('makes consume and group reset reject a malformed position instead of reading it as a date', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
-    const read = await runSimulated(cluster, consumeCommand, 'orders --from last:10');
+    const read = await runSimulated(cluster, consumeCommand, 'orders --from latest-10');
     expect(read).toMatchObject({ code: 2, out: '' });
     const moved = await runSimulated(
       cluster,
@@ -43,5 +43,23 @@ describe('parseTimestamp', () => {
     );
     expect(moved).toMatchObject({ code: 2, out: '' });
     expect(cluster.commits).toEqual([]);
+  });
+});
+
+describe('parsePosition', () => {
+  it.each([
+    ['latest', 'latest'],
+    ['12', { offset: 12n }],
+    ['-10', { last: 10 }],
+    ['last:10', { last: 10 }],
+    ['-1m30s', { timestamp: 10_000 }],
+    ['-1w', { timestamp: 0 }],
+    ['time:5', { timestamp: 5 }],
+    ['1970-01-02', { timestamp: 86_400_000 }],
+    ['1h', undefined],
+    ['-1M', undefined],
+    ['-1h30', undefined],
+  ])('reads %s as %o', (text, position) => {
+    expect(parsePosition(text, 100_000)).toEqual(position);
   });
 });

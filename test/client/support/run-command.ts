@@ -13,7 +13,9 @@ export async function runSimulated(
   cluster: Pick<FakeCluster, 'addresses' | 'clientRuntime' | 'run'>,
   command: Command,
   line: string,
-  input: string | Partial<Pick<CommandHost, 'stdin' | 'signal' | 'out'>> = '',
+  input:
+    | string
+    | Partial<Pick<CommandHost, 'stdin' | 'signal' | 'out' | 'isInteractive' | 'environment'>> = '',
 ): Promise<CommandResult> {
   const { text, sink } = captureSinks();
   async function* piped(bytes: string) {
@@ -25,9 +27,9 @@ export async function runSimulated(
     out: sink('out'),
     err: sink('err'),
     signal: new AbortController().signal,
-    ...overrides,
     machine: cluster.clientRuntime(),
     environment: { HIGHWATER_BROKERS: cluster.addresses.join(',') },
+    ...overrides,
   });
   return { code: await cluster.run(running), ...text };
 }

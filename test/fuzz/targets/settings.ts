@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { parsePosition } from '../../../client/cli/arguments.ts';
+import { parseProfiles } from '../../../client/cli/profiles.ts';
+import { parseQuantity } from '../../../client/cli/units.ts';
 import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import {
   effectiveSemiSyncReplicas,
@@ -54,3 +57,24 @@ function parseLines(input: Buffer): ReadonlyMap<string, string> {
     }),
   );
 }
+
+/** Positions, durations, sizes and the profiles file of the command line. */
+export const cliValuesTarget: FuzzTarget = {
+  name: 'cli-values',
+  async seeds() {
+    return [
+      '-1h30m',
+      '1.5GiB',
+      'time:2026-01-31T12:00:00Z',
+      '{"current":"a","profiles":{"a":{"brokers":"a:1"}}}',
+    ].map((text) => Buffer.from(text));
+  },
+  check(input) {
+    const text = input.toString();
+    const position = parsePosition(text, 1e12);
+    const time = typeof position === 'object' && 'timestamp' in position ? position.timestamp : 0;
+    for (const value of [time, parseQuantity(text, 'ms') ?? 0, parseQuantity(text, 'bytes') ?? 0])
+      assert.ok(Number.isSafeInteger(value) && value >= 0, `accepted ${value}`);
+    parseProfiles(text);
+  },
+};

@@ -38,7 +38,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     }
     const noneResponded = await runCli(clusterElectCommand, 't/0 --dry-run');
     expect(noneResponded.out).not.toMatch(/Leadership would|transfer would/);
-    expect(noneResponded.err).toContain('t/0 has no leader, and node 2, 3 has not responded');
+    expect(noneResponded.err).toContain('t/0 has no leader, and nodes 2, 3 have not responded');
     cluster.node(3)?.loseDisk();
     cluster.node(3)?.start();
     await time.advance(2_000);

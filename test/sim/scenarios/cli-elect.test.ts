@@ -67,7 +67,7 @@ describe('cluster elect --leaderless', () => {
     );
     expect(preview.err).toContain('Node 3 has not responded for a/2,');
     const { code, err } = await runCli('--unclean');
-    expect(err).toContain('Node 2, 3 has not responded for a/0 and 3 more,');
+    expect(err).toContain('Nodes 2, 3 have not responded for a/0 and 3 more,');
     expect({ code, leaders: leaders() }).toEqual({ code: 1, leaders: [none, none, none, none] });
   });
 

@@ -25,6 +25,9 @@ export interface Failure {
   readonly maybeWritten: boolean;
   /** Machine-readable details. The keys depend on the code. */
   readonly facts: ReadonlyMap<string, string>;
+  /** Whether the same request may succeed later. Always set. If `maybe_written` is also true, a retry
+   * of plain records can duplicate them. */
+  readonly retriable?: boolean | undefined;
 }
 
 export const Failure = {
@@ -33,6 +36,7 @@ export const Failure = {
     if (message.message.length > 0) writer.uint32(18).string(message.message);
     if (message.maybeWritten) writer.uint32(24).bool(message.maybeWritten);
     for (const [key, value] of message.facts) { writer.uint32(34).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.retriable !== undefined) writer.uint32(40).bool(message.retriable);
     return writer;
   },
   encode(message: Failure): readonly Uint8Array[] {
@@ -43,6 +47,7 @@ export const Failure = {
     let message_: string = '';
     let maybeWritten_: boolean = false;
     const facts_: Map<string, string> = new Map();
+    let retriable_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -59,11 +64,12 @@ export const Failure = {
           }
           checkEnd(reader, stop); facts_.set(countLongName(key), value ?? ''); break;
         }
+        case 40: retriable_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { code: code_, message: message_, maybeWritten: maybeWritten_, facts: facts_ };
+    return { code: code_, message: message_, maybeWritten: maybeWritten_, facts: facts_, retriable: retriable_ };
   },
   decode(bytes: Uint8Array): Failure {
     return decodeMessage('Failure', bytes, (reader) => Failure.read(reader, reader.len));

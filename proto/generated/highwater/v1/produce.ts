@@ -495,10 +495,10 @@ export const InitProducerResponse = {
   },
 };
 
-/** Writes records. Send each write to its partition's leader, as found through MetadataService. */
+/** Writes records. Send each batch to its partition's leader, as found through MetadataService. */
 export const produceService = {
   /** Responds once every partition has reached the `acks` level or failed. For a simple client, use
-   * this method with `PartitionWrite.records`. */
+   * this method with `PartitionWrite.records`, which any broker accepts and forwards to the leader. */
   produce: { kind: 'unary', path: '/highwater.v1.ProduceService/Produce', request: ProduceRequest, response: ProduceResponse } satisfies UnaryMethod<ProduceRequest, ProduceResponse>,
   /** Pipelines requests. Responses arrive in completion order, so match them by `request_id`. With
    * ACKS_NONE there is a response only on failure.

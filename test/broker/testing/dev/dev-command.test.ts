@@ -22,7 +22,7 @@ async function oneNode() {
   return { data, ...(await devLayout(data, { count: 1 })) };
 }
 
-function runDev(data: string) {
+function runDev(data: string, ...args: string[]) {
   const text = { out: '', err: '' };
   const sink = (name: keyof typeof text) => ({
     write: (chunk: Uint8Array | string) => (text[name] += chunk.toString()) !== '',
@@ -30,7 +30,11 @@ function runDev(data: string) {
   });
   const stop = new AbortController();
   const host = { out: sink('out'), err: sink('err'), signal: stop.signal, environment: {} };
-  const code = runCommand({ name: 'dev', summary: '', ...devCommand }, ['--data', data], host);
+  const code = runCommand(
+    { name: 'dev', summary: '', ...devCommand },
+    ['--data', data, ...args],
+    host,
+  );
   onTestFinished(async () => {
     stop.abort();
     await code;
@@ -39,6 +43,18 @@ function runDev(data: string) {
 }
 
 describe('highwater dev', () => {
+  it('rejects a --port that is unavailable or differs from that of the saved cluster', async () => {
+    const { data } = await oneNode();
+    for (const [directory, message] of [
+      [data, 'must keep its address'],
+      [join(data, 'new'), 'not all available'],
+    ] as const) {
+      const { text, code } = runDev(directory, '--port', '65535');
+      expect(await code).toBe(2);
+      expect(text.err).toContain(message);
+    }
+  });
+
   it('reports that the web console port is in use', async () => {
     const { data, consolePort } = await oneNode();
     const other = createServer();

@@ -17,7 +17,7 @@ describe('highwater cluster', () => {
     const config = { 'min.insync.replicas': '1' };
     await client.admin.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1, config });
     const removed = await runJson(cluster.brokers, clusterRemoveCommand, '2');
-    expect(removed.err).toContain('still holds 1 replicas');
+    expect(removed.err).toContain('still holds 1 replica');
     expect(removed).toMatchObject({ code: 0 });
     expect(JSON.parse(removed.out)).toEqual({ node: 2, replicasLeft: 0 });
     const unknown = await runJson(cluster.brokers, clusterRemoveCommand, '2');
@@ -82,13 +82,13 @@ describe('highwater cluster', () => {
     },
   );
 
-  test('features finalise accepts the supported level and rejects a higher one', async () => {
+  test('features finalize accepts the supported level and rejects a higher one', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const features = (...words: string[]) =>
       runJson(cluster.brokers, clusterFeaturesCommand, ...words);
     const { out } = await features();
-    expect(await features('finalise')).toMatchObject({ code: 0, out });
-    const rejected = await features('finalise', '1000');
+    expect(await features('finalize')).toMatchObject({ code: 0, out });
+    const rejected = await features('finalize', '1000');
     expect(rejected.err).toContain('UNSUPPORTED_VERSION');
     expect(rejected.code).toBe(1);
     expect((await features()).out).toBe(out);

@@ -5,9 +5,10 @@ import { produceCommand } from '../../../../client/cli/commands/produce.ts';
 import { topicListCommand } from '../../../../client/cli/commands/topic.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runSimulated } from '../../support/run-command.ts';
+import { simulatedNodes } from '../../support/simulated-nodes.ts';
 
-let cluster: FakeCluster;
-afterEach(() => cluster.close());
+let cluster: FakeCluster | undefined;
+afterEach(() => cluster?.close());
 
 describe('highwater consume', () => {
   it('stops at --to, or at the end of the log if --to is beyond it', async () => {
@@ -20,6 +21,44 @@ describe('highwater consume', () => {
     const { code, out } = await runSimulated(cluster, consumeCommand, 'orders --to 9');
     expect(out).toBe('a\nb\nc\n');
     expect(code).toBe(0);
+  });
+
+  it.each([
+    ['--to latest -f', 'a\nb\n'],
+    ['--to -1', 'a\n'],
+    ['--to earliest', ''],
+    ['--to time:2000', 'a\n'],
+    ['--from -1 -p 0', 'b\n'],
+  ])('prints the range %s', async (range, out) => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    await runSimulated(
+      cluster,
+      produceCommand,
+      'orders --format ndjson',
+      '{"value":"a","timestamp":1000}\n{"value":"b","timestamp":2000}',
+    );
+    expect(await runSimulated(cluster, consumeCommand, `orders ${range}`)).toMatchObject({
+      code: 0,
+      out,
+    });
+  });
+
+  it('--group commits exactly the printed records, even within a batch', async () => {
+    const nodes = await simulatedNodes();
+    await nodes.run(nodes.admin.createTopic({ name: 'orders', partitions: 1 }));
+    await runSimulated(nodes, produceCommand, 'orders', 'a\nb\nc\nd\ne\nf\n');
+    for (const out of ['a\nb\n', 'c\nd\n', 'e\nf\n'])
+      expect(await runSimulated(nodes, consumeCommand, 'orders -g billing -n 2')).toMatchObject({
+        code: 0,
+        out,
+      });
+    expect((await runSimulated(nodes, consumeCommand, 'ordrs -g billing')).err).toContain(
+      'Did you mean "orders"?',
+    );
+    expect(await runSimulated(nodes, consumeCommand, 'orders -g billing --from -1h')).toMatchObject(
+      { code: 2 },
+    );
   });
 
   /** A stdout whose writes fail with `code`. */

@@ -23,7 +23,7 @@ describe('highwater group reset', () => {
       from: 'earliest',
     });
     for await (const _ of consumer) break;
-    expect((await dryRun()).err).toContain('has 1 active members');
+    expect((await dryRun()).err).toContain('has 1 active member;');
   });
 
   test('--to accepts an offset, last:COUNT or a time', async () => {

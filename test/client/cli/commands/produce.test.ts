@@ -35,9 +35,7 @@ describe('highwater produce', () => {
       'copy --format ndjson',
       lines,
     );
-    expect(err).toMatch(
-      /^1 records were written.*\n.*: line 3: topic "copy" has partitions 0 to 1/,
-    );
+    expect(err).toMatch(/^1 record was written.*\n.*: line 3: topic "copy" has partitions 0 to 1/);
     expect(code).toBe(1);
   });
 
@@ -46,7 +44,7 @@ describe('highwater produce', () => {
     const { err } = await runSimulated(cluster, produceCommand, 'copy --format ndjson', lines);
     expect(valuesIn('copy')?.flat().toSorted()).toEqual(['a', 'c']);
     expect(err).toMatch(
-      /^2 records were written \(not necessarily the first ones\) and 1 were not acknowledged/,
+      /^2 records were written \(not necessarily the first ones\) and 1 was not acknowledged/,
     );
   });
 
@@ -78,7 +76,7 @@ describe('highwater produce', () => {
     const lines = 'k:v\nplain\n';
     const args = 'copy --partition 0 --key-separator :';
     const { code, err } = await runSimulated(cluster, produceCommand, args, lines);
-    expect(err).toMatch(/^1 records were .*\n.*: line 2: expected "KEY:VALUE", but found no ":"/);
+    expect(err).toMatch(/^1 record was .*\n.*: line 2: expected "KEY:VALUE", but found no ":"/);
     expect(code).toBe(2);
     expect(await runSimulated(cluster, produceCommand, `${args} --key k`, lines)).toMatchObject({
       code: 0,
@@ -136,7 +134,7 @@ describe('highwater produce', () => {
     const { code, err } = await runSimulated(cluster, produceCommand, 'copy --format ndjson', host);
     expect(err.split('\n')).toEqual([
       'write to copy/1 is delayed: the partition has no leader [LEADER_NOT_AVAILABLE]; retrying',
-      '1 records written to copy; 1 were not acknowledged and may or may not have been written',
+      '1 record written to copy; 1 was not acknowledged and may or may not have been written',
       '',
     ]);
     expect(code).toBe(130);
@@ -209,7 +207,7 @@ describe('highwater produce', () => {
     }
     const host = { stdin: following(), signal: stop.signal };
     const { code, err } = await runSimulated(cluster, produceCommand, 'copy --partition 7', host);
-    expect(err).toMatch(/and 1 were not acknowledged:\n.*\[UNKNOWN_PARTITION]/);
+    expect(err).toMatch(/and 1 was not acknowledged:\n.*\[UNKNOWN_PARTITION]/);
     expect(code).toBe(1);
   });
 

@@ -1,14 +1,17 @@
+import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import {
   topicAlterCommand,
   topicCreateCommand,
+  topicDeleteCommand,
   topicDescribeCommand,
   topicListCommand,
 } from '../../../../client/cli/commands/topic.ts';
 import { connect } from '../../../../client/connect.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runJson, runSimulated } from '../../support/run-command.ts';
+import { simulatedNodes } from '../../support/simulated-nodes.ts';
 
 let cluster: FakeCluster | undefined;
 afterEach(() => cluster?.close());
@@ -26,6 +29,54 @@ describe('highwater topic', () => {
       expect(err).toContain(`cannot be combined with ${count.split(' ')[0]}`);
       expect(code).toBe(2);
       expect(cluster.topics.size).toBe(0);
+    },
+  );
+
+  it('create converts durations and sizes, and rejects the wrong kind of unit', async () => {
+    const nodes = await simulatedNodes();
+    const wrong = await runSimulated(nodes, topicCreateCommand, 'orders -c retention.ms=1GB');
+    expect(wrong.err).toContain('--config retention.ms "1GB": expected milliseconds or a duration');
+    const { out } = await runSimulated(
+      nodes,
+      topicCreateCommand,
+      'orders -c retention.ms=2d -c retention.bytes=1GB -c segment.bytes=1.5MiB',
+    );
+    expect(out).toBe('Created topic "orders" with 1 partition.\n');
+    const { settings } = await nodes.run(nodes.admin.describeTopic('orders'));
+    expect(settings.map(({ value }) => value)).toEqual(
+      expect.arrayContaining(['172800000', '1000000000', '1572864']),
+    );
+  });
+
+  it('alter raises and lowers the replication factor, up to the number of brokers', async () => {
+    const nodes = await simulatedNodes();
+    await runSimulated(nodes, topicCreateCommand, 'orders -p 3 -r 1');
+    for (const factor of [3, 2]) {
+      expect(await runSimulated(nodes, topicAlterCommand, `orders -r ${factor}`)).toMatchObject({
+        code: 0,
+      });
+      const { partitions } = await nodes.run(nodes.admin.describeTopic('orders'));
+      expect(partitions.map(({ isr }) => isr.length)).toEqual([factor, factor, factor]);
+    }
+    expect((await runSimulated(nodes, topicAlterCommand, 'orders -r 4')).err).toContain(
+      'only 3 active brokers',
+    );
+  });
+
+  it.each([
+    ['orders', '\n', 1],
+    ['orders', 'y\n', 0],
+    ['orders -y', '', 0],
+  ])(
+    'delete %s on a terminal with the input %j leaves a topic count of %i',
+    async (line, input, left) => {
+      const nodes = await simulatedNodes();
+      await runSimulated(nodes, topicCreateCommand, 'orders');
+      await runSimulated(nodes, topicDeleteCommand, line, {
+        isInteractive: true,
+        stdin: Readable.from([Buffer.from(input)]),
+      });
+      expect(await nodes.run(nodes.admin.listTopics())).toHaveLength(left);
     },
   );
 
@@ -117,7 +168,7 @@ describe('highwater topic', () => {
       '--validate-only',
     );
     expect(JSON.parse(out)).toEqual({ topic: 'orders', created: false });
-    expect(err).toContain('Nothing was changed');
+    expect(err).toBe('');
     expect(code).toBe(0);
   });
 

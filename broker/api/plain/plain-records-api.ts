@@ -1,0 +1,254 @@
+/**
+ * Writes and reads for simple clients, which neither parse batches nor track leaders.
+ *
+ * A partition that another broker leads is authorized here, then forwarded by topic ID. The leader
+ * serves it with `ProduceApi` or `FetchApi`, which never forward, so a request makes at most one hop.
+ * A forwarded write is never retried, because plain records have no sequence numbers.
+ *
+ * As in `ProduceApi`, a pending write must not retain its request, so everything that waits for one
+ * is in a function of its own.
+ */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Operation } from '../../security/authorizer.ts';
+import { Admission } from '../admission.ts';
+import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
+import { FetchApi, type FetchRequest, unreadable } from '../fetch/fetch-api.ts';
+import {
+  type PartitionData,
+  partitionOverheadBytes,
+  requiresLeader,
+} from '../fetch/partition-reader.ts';
+import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
+import type { MetadataSource } from '../metadata-source.ts';
+import { ProduceApi } from '../produce/produce-api.ts';
+import type {
+  PartitionWrite,
+  ProduceRequest,
+  ProduceResponse,
+  WriteResult,
+} from '../produce/produce-request.ts';
+import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import { type FetchedPartition, type PartitionRecords, RecordDecoder } from './record-decoder.ts';
+
+/** Sends authorized requests to other brokers. Results are in request order. */
+export interface LeaderGateway {
+  /** Rejects with the outcome `not-written` only if the leader cannot have appended anything. */
+  produce(
+    leader: NodeId,
+    context: RequestContext,
+    request: ProduceRequest,
+  ): Promise<readonly WriteResult[]>;
+  fetch(
+    leader: NodeId,
+    context: RequestContext,
+    request: FetchRequest,
+  ): Promise<readonly PartitionData[]>;
+}
+
+export type FetchRecordsRequest = Pick<
+  FetchRequest,
+  'partitions' | 'level' | 'maxWaitMs' | 'maxBytes'
+>;
+
+interface PlainRecordsApiOptions {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  readonly admission: Admission;
+  readonly metadata: MetadataSource;
+  readonly partitions: HostedPartitions;
+  readonly leaders: LeaderGateway;
+  readonly produce: ProduceApi;
+  readonly fetch: FetchApi;
+}
+
+/** The parts of a request by destination: a node, or the failure that stops them here. */
+type Routes<Part> = Map<NodeId | Failure, { readonly parts: Part[]; readonly indexes: number[] }>;
+
+/**
+ * A forwarded fetch cannot be cancelled, so long polls wait in rounds of this length. It is also the
+ * longest that an idle leader can delay the records of another.
+ */
+const pollRoundMs = 250;
+
+export class PlainRecordsApi {
+  readonly #options: PlainRecordsApiOptions;
+  readonly #decoder: RecordDecoder;
+
+  constructor(options: PlainRecordsApiOptions) {
+    this.#options = options;
+    this.#decoder = new RecordDecoder(options.clock);
+  }
+
+  /** Like `ProduceApi.produce`, but forwards plain records. Encoded batches are never forwarded. */
+  produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
+    const routes = this.#route(
+      context,
+      'produce',
+      request.partitions,
+      ({ data }) => 'records' in data,
+    );
+    const { nodeId, produce, leaders } = this.#options;
+    if (routes.size === 1 && routes.has(nodeId)) return produce.produce(context, request);
+    const results = scatter(
+      routes,
+      (node, partitions) =>
+        node === nodeId
+          ? produce.produce(context, { ...request, partitions }).then(resultsOf)
+          : leaders.produce(node, context, { ...request, partitions }),
+      failedWrite,
+    );
+    return toResponse(request.requestId, results);
+  }
+
+  /** Long-polls until any partition has records or fails. Results are in request order. */
+  async fetch(context: RequestContext, request: FetchRecordsRequest): Promise<PartitionRecords[]> {
+    const { clock } = this.#options;
+    const capacity =
+      limits.maxClientMessageBytes - request.partitions.length * partitionOverheadBytes;
+    const maxBytes = Math.max(1, Math.min(request.maxBytes, capacity));
+    const deadlineMs = clock.now() + Math.min(request.maxWaitMs, maxFetchWaitMs);
+    for (let waitMs = 0; ; ) {
+      const startMs = clock.now();
+      const fetched = await this.#fetchRound(context, { ...request, maxBytes, maxWaitMs: waitMs });
+      context.signal.throwIfAborted();
+      const hasResult = fetched.some(
+        ({ data }) => data.batchBytes > 0 || data.failure !== undefined,
+      );
+      // A round ends early without records if all reads are at their end offset, or memory is short.
+      const hasEndedEarly = clock.now() - startMs < waitMs / 2;
+      waitMs = Math.min(pollRoundMs, Math.floor(deadlineMs - clock.now()));
+      if (hasResult || hasEndedEarly || waitMs <= 0)
+        return this.#decoder.decode(context, fetched, maxBytes);
+    }
+  }
+
+  async #fetchRound(
+    context: RequestContext,
+    request: FetchRecordsRequest,
+  ): Promise<FetchedPartition[]> {
+    const { nodeId, partitions: hosted, fetch, leaders } = this.#options;
+    const routes = this.#route(
+      context,
+      'consume',
+      request.partitions,
+      (read) => requiresLeader(request.level) || hosted.find(read).kind === 'failed',
+    );
+    const settings = {
+      ...request,
+      minBytes: 1,
+      maxBytes: Math.ceil(request.maxBytes / routes.size),
+      maxResponseBytes: limits.maxClientMessageBytes,
+      onDenied: 'fail-partition',
+    } as const;
+    const results = await scatter(
+      routes,
+      (node, partitions) =>
+        node === nodeId
+          ? fetch.fetch(context, { ...settings, partitions })
+          : leaders.fetch(node, context, { ...settings, partitions }),
+      (read) => (failure) => unreadable(read, { ...failure, maybeWritten: false }),
+    );
+    return request.partitions.map((read, index) => {
+      const data = results[index];
+      invariant(data !== undefined, 'every read has a result');
+      return { read, data };
+    });
+  }
+
+  /** Unknown and leaderless partitions stay here, where the local API explains their failure. */
+  #route<Part extends PartitionRef>(
+    context: RequestContext,
+    operation: Operation,
+    parts: readonly Part[],
+    mayForward: (part: Part) => boolean,
+  ): Routes<Part> {
+    const { nodeId, metadata, admission } = this.#options;
+    const routes: Routes<Part> = new Map();
+    const add = (destination: NodeId | Failure, part: Part, index: number): void => {
+      const route = routes.get(destination) ?? { parts: [], indexes: [] };
+      routes.set(destination, route);
+      route.parts.push(part);
+      route.indexes.push(index);
+    };
+    parts.forEach((part, index) => {
+      const topic = mayForward(part) ? lookUpTopic(metadata.image, part) : undefined;
+      const leader = topic?.partitions.get(part.partition)?.leader ?? nodeId;
+      if (topic === undefined || leader === nodeId) return add(nodeId, part, index);
+      try {
+        admission.authorize(context, operation, { kind: 'topic', name: topic.name });
+        add(leader, { ...part, topicId: topic.topicId, topic: '' }, index);
+      } catch (caught) {
+        add(errorToFailure(caught), part, index);
+      }
+    });
+    return routes;
+  }
+}
+
+type FailPart<Result> = (failure: Failure) => Result;
+
+/** Sends to all destinations at once. One that fails affects only its own partitions. */
+function scatter<Part, Result>(
+  routes: Routes<Part>,
+  send: (node: NodeId, parts: Part[]) => Promise<readonly Result[]>,
+  prepareFailure: (part: Part) => FailPart<Result>,
+): Promise<Result[]> {
+  return gather(
+    Array.from(routes, ([destination, { parts, indexes }]) => {
+      const failParts = parts.map(prepareFailure);
+      if (typeof destination !== 'number')
+        return { indexes, results: Promise.resolve(failParts.map((fail) => fail(destination))) };
+      // The promise turns a synchronous throw into a failure too.
+      const sent = new Promise<readonly Result[]>((resolve) => resolve(send(destination, parts)));
+      return { indexes, results: orFailures(sent, destination, failParts) };
+    }),
+  );
+}
+
+function orFailures<Result>(
+  sent: Promise<readonly Result[]>,
+  leader: NodeId,
+  failParts: readonly FailPart<Result>[],
+): Promise<readonly Result[]> {
+  return sent.catch((caught: unknown) => {
+    if (!(caught instanceof HighwaterError)) throw caught;
+    const { code, outcome, facts } = caught;
+    const message = `the request to node ${leader} failed: ${caught.message}`;
+    const failure = createFailure(code, { message, outcome, facts: { ...facts, leader } });
+    return failParts.map((fail) => fail(failure));
+  });
+}
+
+/** Puts the results of all destinations back in request order. */
+async function gather<Result>(
+  pending: readonly { indexes: readonly number[]; results: Promise<readonly Result[]> }[],
+): Promise<Result[]> {
+  const ordered: Result[] = [];
+  await Promise.all(
+    pending.map(async ({ indexes, results }) => {
+      for (const [position, result] of (await results).entries())
+        ordered[indexes[position] ?? 0] = result;
+    }),
+  );
+  return ordered;
+}
+
+function failedWrite({ topicId, partition }: PartitionWrite): FailPart<WriteResult> {
+  return (failure) => ({ topicId, partition, failure });
+}
+
+function resultsOf({ partitions }: ProduceResponse): readonly WriteResult[] {
+  return partitions;
+}
+
+async function toResponse(
+  requestId: number,
+  results: Promise<WriteResult[]>,
+): Promise<ProduceResponse> {
+  return { requestId, partitions: await results };
+}

@@ -1,0 +1,275 @@
+/**
+ * Both ends of the `forward` link stream, which carries client requests to a partition's leader in
+ * the public protobuf messages. The leader trusts the sender's authorization, just as it trusts
+ * peers to replicate. Credentials are not forwarded.
+ */
+
+import type { Failure as WireFailure } from '../../../proto/generated/highwater/v1/common.ts';
+import * as fetchWire from '../../../proto/generated/highwater/v1/fetch.ts';
+import * as produceWire from '../../../proto/generated/highwater/v1/produce.ts';
+import type { ControlMethod } from '../../../proto/link/control-methods.ts';
+import { maxSmallMessageBytes } from '../../../proto/link/request-envelope.ts';
+import {
+  acceptRequests,
+  type LinkCallHandler,
+  type LinkMessage,
+  type LinkRequests,
+  type LinkRequestsOptions,
+  type OutgoingLinkMessage,
+  openRequests,
+} from '../../../proto/link/requests.ts';
+import {
+  HighwaterError,
+  isErrorCode,
+  isUnknownTopicOrPartition,
+} from '../../../proto/model/errors.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
+import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import type { RpcCodec } from '../../../proto/runtime/rpc.ts';
+import { forwardingBroker, reserveShare } from '../../api/admission.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import type { FetchRequest } from '../../api/fetch/fetch-api.ts';
+import type { PartitionData } from '../../api/fetch/partition-reader.ts';
+import type { LeaderGateway } from '../../api/plain/plain-records-api.ts';
+import type { ProduceRequest, WriteResult } from '../../api/produce/produce-request.ts';
+import {
+  createFailure,
+  type Failure,
+  type RequestContext,
+  responseDeadline,
+} from '../../api/request.ts';
+import { fetchHandler } from '../grpc/fetch-service.ts';
+import { produceHandler } from '../grpc/produce-service.ts';
+
+interface ForwardingOptions extends LinkRequestsOptions {
+  readonly endpoint: LinkEndpoint;
+  addressOf(node: NodeId): PeerAddress | undefined;
+}
+
+const produceMethod = {
+  number: 1,
+  request: produceWire.ProduceRequest,
+  response: produceWire.ProduceResponse,
+};
+const fetchMethod = {
+  number: 2,
+  request: fetchWire.FetchRequest,
+  response: fetchWire.FetchResponse,
+};
+
+/** Added to the leader's own wait, so that its more specific error normally arrives first. */
+const responseGraceMs = 5_000;
+/** The memory that each partition of a pending call holds, apart from its encoded bytes. */
+const pendingPartitionBytes = 1024;
+
+/** Serves requests that other brokers forward to this one. */
+export function serveForwarded(api: BrokerApi, options: ForwardingOptions): void {
+  const { endpoint, clock } = options;
+  const handler = <Request, Response>(
+    method: ControlMethod<Request, Response>,
+    handle: (context: RequestContext, request: Request) => Promise<Response>,
+  ): [number, LinkCallHandler] => {
+    const encode = (response: Response) => toLinkMessage(method.response.encode(response));
+    return [
+      method.number,
+      (call) => {
+        const context: RequestContext = {
+          principal: forwardingBroker,
+          connection: `node ${call.peer.nodeId}`,
+          deadlineMs: clock.now() + call.deadlineMs,
+          // Link calls cannot be cancelled. Each request has its own timeout.
+          signal: new AbortController().signal,
+          soon: (callback) => clock.soon(callback),
+        };
+        return handle(context, method.request.decode(messageBytes(call))).then(encode);
+      },
+    ];
+  };
+  const calls = new Map([
+    handler(produceMethod, produceHandler(api.produce)),
+    handler(fetchMethod, fetchHandler(api.fetch)),
+  ]);
+  acceptRequests(endpoint, 'forward', () => ({ calls }), options);
+}
+
+/** Forwards requests over one stream per leader, which is opened on first use. */
+export class LeaderClient implements LeaderGateway {
+  readonly #options: ForwardingOptions;
+  readonly #streams = new Map<string, LinkRequests>();
+  readonly #inFlight = new MemoryBudget(limits.maxLeaderForwardBytes);
+
+  constructor(options: ForwardingOptions) {
+    this.#options = options;
+  }
+
+  produce(
+    leader: NodeId,
+    context: RequestContext,
+    request: ProduceRequest,
+  ): Promise<WriteResult[]> {
+    const partitions = request.partitions.map(({ data, ...write }) => ({
+      ...write,
+      batchBytes: 0,
+      records: 'records' in data ? data.records : [],
+    }));
+    const { requestId, acks, timeoutMs } = request;
+    return this.#call({ leader, context, waitMs: timeoutMs }, produceMethod, {
+      requestId,
+      acks,
+      timeoutMs,
+      partitions,
+      batches: [],
+    }).then((response) => response.partitions.map(decodeWriteResult));
+  }
+
+  async fetch(
+    leader: NodeId,
+    context: RequestContext,
+    request: FetchRequest,
+  ): Promise<PartitionData[]> {
+    const response = await this.#call(
+      { leader, context, waitMs: request.maxWaitMs },
+      fetchMethod,
+      request,
+    );
+    const bytes = Buffer.concat(response.batches);
+    let end = 0;
+    return response.partitions.map(({ failure, nextEpoch, tag, ...result }) => {
+      end += result.batchBytes;
+      const batches = [bytes.subarray(end - result.batchBytes, end)];
+      return {
+        ...result,
+        nextEpoch,
+        tag,
+        batches,
+        ...(failure && { failure: decodeFailure(failure) }),
+      };
+    });
+  }
+
+  /** Not an async function, whose suspended frame would retain the decoded request. */
+  #call<Request extends PerPartition, Response extends PerPartition>(
+    { leader, context, waitMs }: { leader: NodeId; context: RequestContext; waitMs: number },
+    method: ControlMethod<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    const { clock } = this.#options;
+    const parts = method.request.encode(request);
+    const bytes = totalLength(parts);
+    if (bytes > limits.maxBatchBytes)
+      throw new HighwaterError(
+        'MESSAGE_TOO_LARGE',
+        `the request has ${bytes} bytes, but at most ${limits.maxBatchBytes} can be forwarded; split it or send it to the leader`,
+      );
+    const stream = this.#streamTo(leader);
+    const count = request.partitions.length;
+    const timeoutMs = Math.min(
+      waitMs + responseGraceMs,
+      responseDeadline(context, clock) - clock.now(),
+    );
+    const account = reserveShare(
+      this.#inFlight,
+      context,
+      bytes + count * pendingPartitionBytes,
+      'being forwarded',
+    );
+    return stream
+      .call(method.number, toLinkMessage(parts), timeoutMs)
+      .then((reply) => decodeReply(method.response, reply, count))
+      .finally(() => account.close());
+  }
+
+  #streamTo(leader: NodeId): LinkRequests {
+    const to = this.#options.addressOf(leader);
+    if (to === undefined)
+      throw new HighwaterError('LEADER_NOT_AVAILABLE', 'the node is not registered');
+    const key = `${leader}@${formatHostPort(to)}`;
+    const stream =
+      this.#streams.get(key) ??
+      openRequests(
+        this.#options.endpoint,
+        { to, kind: 'forward' },
+        { onClose: () => void this.#streams.delete(key) },
+        this.#options,
+      );
+    this.#streams.set(key, stream);
+    return stream;
+  }
+}
+
+interface PerPartition {
+  readonly partitions: readonly unknown[];
+}
+
+function totalLength(parts: readonly Uint8Array[]): number {
+  return parts.reduce((sum, part) => sum + part.length, 0);
+}
+
+/** Small messages such as receipts go in the frame header, which a congested link still accepts. */
+function toLinkMessage(parts: readonly Uint8Array[]): OutgoingLinkMessage {
+  return totalLength(parts) <= maxSmallMessageBytes
+    ? { header: Buffer.concat(parts) }
+    : { header: new Uint8Array(), payload: parts };
+}
+
+function messageBytes({ header, payload }: LinkMessage): Buffer {
+  return payload.length > 0 ? payload : header;
+}
+
+/** The leader has handled the request, so an unusable reply must not be reported as `not-written`. */
+function decodeReply<Response extends PerPartition>(
+  codec: RpcCodec<Response>,
+  reply: LinkMessage,
+  count: number,
+): Response {
+  let cause: unknown;
+  try {
+    const response = codec.decode(messageBytes(reply));
+    if (response.partitions.length === count) return response;
+  } catch (caught) {
+    cause = caught;
+  }
+  throw new HighwaterError('INTERNAL', 'the response is malformed', {
+    cause,
+    outcome: 'maybe-written',
+  });
+}
+
+function decodeWriteResult({
+  topicId,
+  partition,
+  outcome,
+}: produceWire.PartitionOutcome): WriteResult {
+  if (outcome?.kind !== 'receipt')
+    return {
+      topicId,
+      partition,
+      failure: outcome === undefined ? createFailure('INTERNAL') : decodeFailure(outcome.value),
+    };
+  const { lastOffset, degraded, duplicate, ...receipt } = outcome.value;
+  return {
+    topicId,
+    partition,
+    receipt: {
+      ...receipt,
+      endOffset: offset(lastOffset + 1),
+      isDegraded: degraded,
+      isDuplicate: duplicate,
+    },
+  };
+}
+
+function decodeFailure(failure: WireFailure): Failure {
+  // This broker knows the partition, so one of the two has stale metadata. A retry resolves that.
+  if (isUnknownTopicOrPartition(failure) && !failure.maybeWritten)
+    return createFailure('LEADER_NOT_AVAILABLE');
+  return {
+    ...failure,
+    code: isErrorCode(failure.code) ? failure.code : 'INTERNAL',
+    retriable: failure.retriable === true,
+  };
+}

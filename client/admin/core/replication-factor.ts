@@ -1,0 +1,52 @@
+/** Plans the replica sets for a new replication factor. It only adds or only removes replicas. */
+
+interface Broker {
+  readonly node: number;
+  readonly rack: string;
+  readonly isServing: boolean;
+  /** The number of replicas on the broker, across all topics. */
+  readonly replicas: number;
+}
+
+interface Placement {
+  readonly partition: number;
+  readonly leader: number | undefined;
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+}
+
+/**
+ * New replicas go to the least used rack, then the least loaded broker. Removal takes replicas
+ * outside the ISR first, then those in the most used rack, and never the leader. A partition stays
+ * below `factor` if too few brokers are serving.
+ */
+export function planReplicationFactor(
+  brokers: readonly Broker[],
+  partitions: readonly Placement[],
+  factor: number,
+): { partition: number; from: readonly number[]; to: readonly number[] }[] {
+  const racks = new Map(brokers.map(({ node, rack }) => [node, rack]));
+  const loads = new Map(brokers.map(({ node, replicas }) => [node, replicas]));
+  const serving = brokers.filter(({ isServing }) => isServing).map(({ node }) => node);
+  const load = (node: number): number => loads.get(node) ?? 0;
+  return partitions
+    .filter(({ replicas }) => replicas.length !== factor)
+    .map(({ partition, leader, replicas, isr }) => {
+      let to = [...replicas];
+      const inRack = (node: number): number =>
+        to.filter((other) => racks.get(other) === racks.get(node)).length;
+      const byUsage = (a: number, b: number): number => inRack(a) - inRack(b) || load(a) - load(b);
+      const bySync = (a: number, b: number): number =>
+        Number(isr.includes(a)) - Number(isr.includes(b));
+      const isGrowing = to.length < factor;
+      while (to.length !== factor) {
+        const [chosen] = isGrowing
+          ? serving.filter((node) => !to.includes(node)).sort(byUsage)
+          : to.filter((node) => node !== leader).sort((a, b) => bySync(a, b) || byUsage(b, a));
+        if (chosen === undefined) break;
+        to = isGrowing ? [...to, chosen] : to.filter((node) => node !== chosen);
+        loads.set(chosen, load(chosen) + (isGrowing ? 1 : -1));
+      }
+      return { partition, from: replicas, to };
+    });
+}

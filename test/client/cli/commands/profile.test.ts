@@ -1,0 +1,55 @@
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Command } from '../../../../client/cli/command.ts';
+import {
+  profileDeleteCommand,
+  profileListCommand,
+  profileSetCommand,
+  profileUseCommand,
+} from '../../../../client/cli/commands/profile.ts';
+import { topicListCommand } from '../../../../client/cli/commands/topic.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runSimulated } from '../../support/run-command.ts';
+
+async function withProfile() {
+  const cluster = new FakeCluster();
+  const home = mkdtempSync(join(tmpdir(), 'highwater-profile-'));
+  onTestFinished(() => {
+    rmSync(home, { recursive: true });
+    return cluster.close();
+  });
+  const run = (command: Command, line = '') =>
+    runSimulated(cluster, command, line, { environment: { HOME: home } });
+  const brokers = cluster.addresses.join();
+  await run(profileSetCommand, `prod -b ${brokers} --token secret`);
+  return { run, brokers, file: join(home, '.config/highwater/profiles.json') };
+}
+
+describe('highwater profile', () => {
+  it('connects with a named or current profile until it is deleted', async () => {
+    const { run } = await withProfile();
+    expect(await run(topicListCommand, '--profile prod')).toMatchObject({ code: 0 });
+    expect((await run(topicListCommand, '--profile prd')).err).toContain(
+      'unknown profile "prd": expected one of prod',
+    );
+    await run(profileUseCommand, 'prod');
+    expect(await run(topicListCommand)).toMatchObject({ code: 0 });
+    await run(profileDeleteCommand, 'prod');
+    expect(await run(topicListCommand)).toMatchObject({ code: 3 });
+  });
+
+  it('keeps the token private', async () => {
+    const { run, file } = await withProfile();
+    expect(statSync(file).mode & 0o777).toBe(0o600);
+    expect((await run(profileListCommand, '--json')).out).toContain('"token":true');
+  });
+
+  it('reports a malformed file, and does not read it when --brokers is given', async () => {
+    const { run, file, brokers } = await withProfile();
+    writeFileSync(file, '{');
+    expect((await run(topicListCommand)).err).toContain(`${file}: invalid JSON`);
+    expect(await run(topicListCommand, `-b ${brokers}`)).toMatchObject({ code: 0 });
+  });
+});
