@@ -8,7 +8,7 @@ import { type PartitionRef, readReplica, until } from '../testing/cluster-view.t
 import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
-import { Recording } from './recording.ts';
+import type { Recording } from './recording.ts';
 
 export interface ProbeOptions {
   readonly acks: Acks;

@@ -1,9 +1,6 @@
 /** Admin operations on brokers, leaders, replicas, voters and the feature level. */
-import {
-  adminService,
-  DescribeClusterResponse,
-  type ElectLeaderRequest,
-} from '../../proto/generated/highwater/v1/admin.ts';
+import type { DescribeClusterResponse } from '../../proto/generated/highwater/v1/admin.ts';
+import { adminService, type ElectLeaderRequest } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -336,10 +333,8 @@ export class ClusterAdmin {
 }
 
 /** Leaves out `isDiskFull`, which describes only the responding broker. */
-export function toClusterInfo({
-  isDiskFull: _,
-  ...response
-}: DescribeClusterResponse): ClusterInfo {
+export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
+  const { isDiskFull: _, ...response } = described;
   return {
     ...response,
     controller: response.controller,

@@ -2,8 +2,9 @@
 
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import { noTraffic, type TopicTraffic, TrafficStats } from '../../observability/metrics/traffic.ts';
-import { LogMaintenance } from '../../replication/log-maintenance.ts';
+import type { TrafficStats } from '../../observability/metrics/traffic.ts';
+import { noTraffic, type TopicTraffic } from '../../observability/metrics/traffic.ts';
+import type { LogMaintenance } from '../../replication/log-maintenance.ts';
 import type { Partition } from '../../replication/partition.ts';
 
 export interface LocalStorage {

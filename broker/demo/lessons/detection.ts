@@ -87,23 +87,11 @@ export const detectionLesson: Lesson = {
       short.elections,
     );
     claims.equals('A 10 s timeout caused {election}.', long.elections, 0);
-    claims.atLeast(
-      'With 10 s, writes stalled for the whole pause of {} ms.',
-      longest(long),
-      wholePauseMs,
-    );
-    claims.atMost(
-      'With 2 s, the longest stall was {} times that with 10 s.',
-      longest(middle) / longest(long),
-      1,
-    );
+    claims.atLeast('With 10 s, writes stalled for up to {} ms.', longest(long), wholePauseMs);
+    claims.atMost('With 2 s, they stalled {} times as long.', longest(middle) / longest(long), 1);
     // 0.2 s is not compared with 2 s: on a busy machine, extra elections can cost more than they
     // save.
-    claims.atMost(
-      'With 0.2 s, the longest stall was {} times that with 10 s.',
-      longest(short) / longest(long),
-      1,
-    );
+    claims.atMost('With 0.2 s, they stalled {} times as long.', longest(short) / longest(long), 1);
     claims.equals('The producers saw {failed send}.', sum(outcomes.map(({ failed }) => failed)), 0);
   },
 };

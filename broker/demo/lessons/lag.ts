@@ -162,21 +162,9 @@ async function measureStaleness(
     healthy(slow),
     freshMs,
   );
-  claims.atLeast(
-    'On the throttled follower, the median record was {} ms old.',
-    slowed(slow),
-    freshMs,
-  );
-  claims.atMost(
-    'Meanwhile, the median record on the other follower was {} ms old.',
-    slowed(other),
-    freshMs,
-  );
-  claims.atMost(
-    'After the throttled follower caught up, its median record was {} ms old.',
-    healed(slow),
-    freshMs,
-  );
+  claims.atLeast('Throttling raised the median age to {} ms.', slowed(slow), freshMs);
+  claims.atMost('On the other follower, it stayed at {} ms.', slowed(other), freshMs);
+  claims.atMost('After the follower caught up, it fell to {} ms.', healed(slow), freshMs);
 }
 
 const sendIntervalMs = 20;

@@ -4,9 +4,11 @@
  *
  * At most one request is in flight per node, so slow nodes are polled less often.
  */
-import {
+import type {
   ConsumerLag,
   ConsumerPosition,
+} from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
+import {
   MeasureLagRequest,
   MeasureLagResponse,
   ReadTelemetryRequest,
@@ -25,7 +27,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
+import type { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { monitorLoopDelay } from '../metrics/loop-delay.ts';
 import type { NodeView } from '../node-view.ts';
 

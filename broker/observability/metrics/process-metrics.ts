@@ -1,6 +1,6 @@
 /** Metrics of the process, under the names that Prometheus client libraries use where they exist. */
-import { readdirSync, readFileSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
+import { fileDescriptorUsage } from '../../../proto/runtime/node/file-descriptors.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { monitorLoopDelay } from './loop-delay.ts';
 import type { MetricsRegistry, Sample } from './registry.ts';
@@ -26,13 +26,12 @@ export function addProcessMetrics(registry: MetricsRegistry): void {
   registry.gauge('process_start_time_seconds', 'Start of the process, as a Unix timestamp.', () =>
     Math.round(performance.timeOrigin / 1_000),
   );
+  const files = registry.oncePerScrape(fileDescriptorUsage);
   registry.gauge('process_open_fds', 'Open file descriptors. Linux only.', () =>
-    ifAvailable(() => readdirSync('/proc/self/fd').length),
+    optional(files().open),
   );
   registry.gauge('process_max_fds', 'Limit on open file descriptors. Linux only.', () =>
-    ifAvailable(() =>
-      Number(/Max open files\s+(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]),
-    ),
+    optional(files().limit),
   );
   registry.gauge(
     'nodejs_heap_size_used_bytes',
@@ -41,11 +40,6 @@ export function addProcessMetrics(registry: MetricsRegistry): void {
   );
 }
 
-/** Reading `/proc` fails on other systems, and when no file descriptor is left. */
-function ifAvailable(read: () => number): Sample[] {
-  try {
-    return [[{}, read()]];
-  } catch {
-    return [];
-  }
+function optional(value: number | undefined): Sample[] {
+  return value === undefined ? [] : [[{}, value]];
 }

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { EventFollower } from '../../../../broker/observability/console/event-follower.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import type {
   ReadEventsRequest,
   ReadEventsResponse,
@@ -81,5 +82,19 @@ describe('web console event feed', () => {
       'leader-elected orders/10 1',
       'leader-elected orders/20 2',
     ]);
+  });
+});
+
+describe('web console timeline', () => {
+  it('shows a lost quorum', async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    await cluster.kill(2);
+    const { body } = await fetch(`http://${cluster.dashboards[0]}/api/live`);
+    let feed = '';
+    for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+      feed += text;
+      if (feed.includes('quorum-lost')) break;
+    }
+    expect(feed).toContain('quorum-lost');
   });
 });
