@@ -19,6 +19,7 @@ import { createNodeView } from '../observability/node-view.ts';
 import type { NodeReadiness } from '../observability/readiness.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';
+import { anonymousToken } from '../security/token-authorizer.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
 import type { Machine } from './machine.ts';
@@ -96,7 +97,8 @@ export function consoleClientFactory({ clock, random }: Pick<Machine, 'clock' | 
         brokers,
         clientId: 'dashboard',
         connectTimeoutMs: 3_000,
-        ...(token === undefined ? {} : { token }),
+        // If only this node lacks a tokens file, its users must not get the node's own roles.
+        token: token ?? anonymousToken,
       },
     );
   };

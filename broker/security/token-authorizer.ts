@@ -12,6 +12,9 @@ import { authorizeByRole, parseRole, validRoles } from './roles.ts';
 
 const certificatePrefix = 'cert:';
 
+/** Never authenticates. Sending it stops a broker from using the roles of the certificate. */
+export const anonymousToken = certificatePrefix;
+
 interface TokenEntry {
   /** Line number in the file, starting at 1. */
   readonly line: number;

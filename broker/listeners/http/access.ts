@@ -42,9 +42,35 @@ export function checkConsoleRequest(
   if (access.kind === 'off') throw new HighwaterError('PERMISSION_DENIED', access.reason);
   if (!access.requiresToken && !isExternalHostOfNode(headers.host, config))
     requireLoopbackHost(headers.host);
+  rejectOtherSites(headers);
   // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
   // a token can be forwarded.
   authorizeRead(authorizer, headers);
+}
+
+/**
+ * Rejects requests that a browser makes for another site. That site cannot read the response, but
+ * it could time searches to guess the contents of records, or use up the live feed's connections.
+ */
+export function rejectOtherSites({ 'sec-fetch-site': site }: IncomingHttpHeaders): void {
+  if (site === 'cross-site' || site === 'same-site')
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      "API requests are only accepted from the web console's own page",
+    );
+}
+
+/**
+ * Where client certificates are the only protection, a user needs one to read records. The brokers
+ * cannot check this, because the console connects to them with the node's certificate.
+ */
+export function checkRecordAccess(config: NodeConfig, request: IncomingMessage): void {
+  if (!config.requiresClientCertificates || config.tokensFile !== undefined) return;
+  if (verifiedSubject(request) === undefined)
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      'reading records needs a client certificate, because tls-client-auth is required; set tokens-file to sign in with a token instead',
+    );
 }
 
 /** Returns the access check for `/metrics`, which needs one because it exposes topic names. */

@@ -19,6 +19,7 @@ import { parseBearerToken } from '../../security/token-authorizer.ts';
 import {
   authorizeRead,
   checkConsoleRequest,
+  checkRecordAccess,
   consoleAccess,
   httpCredentials,
   readOnlyReason,
@@ -49,6 +50,8 @@ export interface ConsoleRoutesOptions {
   readonly clients: ClientPool;
 }
 
+/** The routes that return the contents of records. */
+const recordPaths = ['/api/records', '/api/value'];
 const maxFormBytes = 1024 * 1024;
 const maxOperations = 16;
 const operationTimeoutMs = 6_000;
@@ -66,6 +69,7 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
     server.route(path, async (request, response) => {
       try {
         checkConsoleRequest(config, authorizer, request);
+        if (recordPaths.includes(path)) checkRecordAccess(config, request);
         await handler(request, response);
       } catch (caught) {
         sendJsonError(response, caught);

@@ -12,7 +12,11 @@ import {
 import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireLoopbackHost, requireSameOrigin } from '../../listeners/http/access.ts';
+import {
+  rejectOtherSites,
+  requireLoopbackHost,
+  requireSameOrigin,
+} from '../../listeners/http/access.ts';
 import { actionsPath, serializePerConnection } from '../../listeners/http/http-server.ts';
 import { apiHeaders, sendJson, sendJsonError } from '../../listeners/http/responses.ts';
 import { sendConsoleFile } from '../../listeners/http/static-files.ts';
@@ -78,6 +82,7 @@ async function handleRequest(
   const { headers, method } = request;
   requireLoopbackHost(headers.host);
   const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
+  if (pathname.startsWith('/api/')) rejectOtherSites(headers);
   if (method === 'POST') requireSameOrigin(request);
   if (method === 'POST' && sample !== undefined && pathname.startsWith('/api/sample/')) {
     await controlSample(sample, pathname.slice('/api/sample/'.length));

@@ -64,6 +64,31 @@ describe('web console API', () => {
     expect(statuses).toEqual([503, 503]);
   });
 
+  it('rejects reads that a browser makes for another site', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const url = `http://${cluster.dashboards[0]}/api/session`;
+    const statuses = ['cross-site', 'same-site', 'same-origin', 'none'].map(
+      async (site) =>
+        (await fetch(url, { method: 'HEAD', headers: { 'sec-fetch-site': site } })).status,
+    );
+    expect(await Promise.all(statuses)).toEqual([403, 403, 200, 200]);
+  });
+
+  it('withholds records from a user without the required client certificate', async () => {
+    const folder = 'test/proto/rpc/grpc/certificates';
+    const settings = {
+      'tls-cert': `${folder}/server.pem`,
+      'tls-key': `${folder}/server.key.pem`,
+      'tls-ca': `${folder}/authority.pem`,
+    };
+    await using cluster = await startCluster({ nodes: 1, settings });
+    const statuses = ['records', 'value', 'session'].map(
+      async (name) =>
+        (await fetch(`http://${cluster.dashboards[0]}/api/${name}`, { method: 'HEAD' })).status,
+    );
+    expect(await Promise.all(statuses)).toEqual([403, 403, 200]);
+  });
+
   it('does not count HEAD /api/live towards the subscriber limit', async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
     const node = await startSingleNode(data);

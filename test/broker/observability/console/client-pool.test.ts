@@ -1,4 +1,5 @@
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -55,6 +56,25 @@ describe('web console client pool', () => {
     const { describeCluster, clients } = createPool(cluster, settings);
     expect((await describeCluster()).brokers).toHaveLength(1);
     await clients.close();
+  });
+
+  it("does not give a user without a token the roles of the node's certificate", async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'highwater-own-clients-'));
+    const { subject } = new X509Certificate(readFileSync(pem('server')));
+    writeFileSync(join(folder, 'tokens'), `cert:${subject.replaceAll('\n', ',')} node admin`);
+    const settings = {
+      'tls-cert': pem('server'),
+      'tls-key': pem('server.key'),
+      'tls-ca': pem('authority'),
+    };
+    await using cluster = await startCluster({
+      nodes: 1,
+      settings: { ...settings, 'tokens-file': join(folder, 'tokens') },
+    });
+    const { describeCluster, clients } = createPool(cluster, settings);
+    await expect(describeCluster()).rejects.toThrow('unknown bearer token');
+    await clients.close();
+    rmSync(folder, { recursive: true });
   });
 
   it('reconnects after the certificates and their CA are rotated', async () => {
