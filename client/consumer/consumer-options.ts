@@ -169,7 +169,9 @@ export function consumerSettings(options: ConsumerOptions<string | Topic>): Cons
     group === '' ||
     Buffer.byteLength(group) > limits.maxClientIdBytes
   )
-    throw invalidRequest(`group: expected 1 to ${limits.maxClientIdBytes} bytes`);
+    throw invalidRequest(
+      `group ${formatValue(group)}: set the "group" option to a name of 1 to ${limits.maxClientIdBytes} bytes`,
+    );
   if (topics.length === 0 && topicPattern === '')
     throw invalidRequest('consumer: set topics or topicPattern to subscribe to something');
   const settings: ConsumerSettings = {

@@ -179,6 +179,8 @@ function validateRunOptions(options: RunOptions): void {
   if (deadLetter === undefined) return;
   const { topic } = validateOptions(deadLetter, 'deadLetter');
   rejectUnknownOptions(deadLetter, { topic: true }, 'deadLetter');
+  if (typeof topic === 'object')
+    throw invalidRequest('deadLetter.topic: expected a string; for a typed topic, pass its name');
   if (typeof topic !== 'string' || !isTopicName(topic))
     throw invalidRequest(`deadLetter.topic ${formatValue(topic)}: expected ${topicNameExpected}`);
 }

@@ -120,7 +120,10 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
     if (error !== undefined) return error;
   }
   if (!isBytes(key)) return invalidRequest('record.key: expected a string, bytes or null');
-  if (!isBytes(value)) return invalidRequest('record.value: expected a string, bytes or null');
+  if (!isBytes(value))
+    return invalidRequest(
+      'record.value: expected a string, bytes or null; to send an object, use defineTopic or JSON.stringify',
+    );
   if (timestamp !== undefined && !(Number.isSafeInteger(timestamp) && timestamp >= 0))
     return invalidRequest(`timestamp ${String(timestamp)}: expected whole milliseconds from 0`);
   return headers === undefined ? undefined : findHeadersError(headers);

@@ -126,6 +126,15 @@ describe('client argument validation', () => {
     expect(() => hw.producer(untyped({ partitionr: undefined }))).not.toThrow();
   });
 
+  it('says how to fix a missing group and an object sent to an untyped topic', async () => {
+    const hw = await connected();
+    expect(() => hw.consumer(untyped({ groupId: 'g', topics: ['orders'] }))).toThrow(
+      'group undefined: set the "group" option',
+    );
+    const sent = hw.producer().send(untyped({ topic: 'orders', value: { item: 'pen' } }));
+    expect((await rejection(sent)).message).toContain('use defineTopic or JSON.stringify');
+  });
+
   it('rejects misplaced send options and record fields instead of writing without them', async () => {
     const hw = await connected();
     const producer = hw.producer();

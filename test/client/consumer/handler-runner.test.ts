@@ -224,6 +224,7 @@ describe('Consumer.run', () => {
     [{ concurrency: { perKey: 16 } }, /unknown option "perKey"/],
     [{ deadletter: { topic: 'failed' } }, /unknown option "deadletter"; expected deadLetter/],
     [{ deadLetter: { topic: undefined } }, /deadLetter.topic undefined/],
+    [{ deadLetter: { topic: { name: 'failed' } } }, /for a typed topic, pass its name/],
     [{ retry: 3 }, /retry: expected an object, not 3/],
     [{ retry: { retries: Number.NaN } }, /retry.retries NaN/],
     [{ retry: { initialDelay: 5 } }, /expected initialDelayMs/],
