@@ -21,24 +21,25 @@ interface SavedProfiles {
 }
 
 /**
- * Returns the environment overlaid with the selected profile. The current profile does not apply if
- * brokers are given, so that its token is never sent to another cluster by accident.
+ * Returns the environment overlaid with the selected profile. Credentials stay with the brokers they
+ * were set for: only `--profile` combines a profile with `--brokers`, and a profile does not inherit
+ * the variables that accompany HIGHWATER_BROKERS.
  */
-export function applyProfile(context: CommandContext): Environment {
+export function applyProfile(
+  context: Pick<CommandContext, 'environment' | 'option' | 'has'>,
+): Environment {
   const { environment } = context;
+  if (context.has('brokers') && !context.has('profile')) return environment;
   const named = context.option('profile') ?? environment['HIGHWATER_PROFILE'];
-  if (
-    named === undefined &&
-    (context.has('brokers') || environment['HIGHWATER_BROKERS'] !== undefined)
-  )
-    return environment;
+  const hasOwnCluster = environment['HIGHWATER_BROKERS'] !== undefined;
+  if (named === undefined && hasOwnCluster) return environment;
   const saved = loadProfiles(environment);
   const name = named ?? saved.current;
   if (name === undefined) return environment;
   const profile = requireProfile(saved, name);
   const overlaid = { ...environment };
   for (const [option, variable] of profileVariables)
-    overlaid[variable] = profile[option] ?? environment[variable];
+    overlaid[variable] = profile[option] ?? (hasOwnCluster ? undefined : environment[variable]);
   return overlaid;
 }
 

@@ -10,6 +10,7 @@ import {
   profileUseCommand,
 } from '../../../../client/cli/commands/profile.ts';
 import { topicListCommand } from '../../../../client/cli/commands/topic.ts';
+import { applyProfile } from '../../../../client/cli/profiles.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runSimulated } from '../../support/run-command.ts';
 
@@ -24,7 +25,7 @@ async function withProfile() {
     runSimulated(cluster, command, line, { environment: { HOME: home } });
   const brokers = cluster.addresses.join();
   await run(profileSetCommand, `prod -b ${brokers} --token secret`);
-  return { run, brokers, file: join(home, '.config/highwater/profiles.json') };
+  return { run, home, brokers, file: join(home, '.config/highwater/profiles.json') };
 }
 
 describe('highwater profile', () => {
@@ -44,6 +45,25 @@ describe('highwater profile', () => {
     const { run, file } = await withProfile();
     expect(statSync(file).mode & 0o777).toBe(0o600);
     expect((await run(profileListCommand, '--json')).out).toContain('"token":true');
+  });
+
+  it('does not use the token of one cluster for another, unless flags name both', async () => {
+    const { run, home } = await withProfile();
+    await run(profileSetCommand, 'dev -b dev:9092');
+    const tokenFor = (flags: Record<string, string>, variables: Record<string, string>) =>
+      applyProfile({
+        environment: { HOME: home, ...variables },
+        option: (name) => flags[name],
+        has: (name) => name in flags,
+      })['HIGHWATER_TOKEN'];
+    expect(tokenFor({}, { HIGHWATER_PROFILE: 'prod' })).toBe('secret');
+    expect(tokenFor({ brokers: 'other:9092' }, { HIGHWATER_PROFILE: 'prod' })).toBeUndefined();
+    expect(tokenFor({ brokers: 'other:9092', profile: 'prod' }, {})).toBe('secret');
+    const exported = { HIGHWATER_TOKEN: 'exported' };
+    expect(tokenFor({ profile: 'dev' }, exported)).toBe('exported');
+    expect(
+      tokenFor({ profile: 'dev' }, { ...exported, HIGHWATER_BROKERS: 'other:9092' }),
+    ).toBeUndefined();
   });
 
   it('reports a malformed file, and does not read it when --brokers is given', async () => {
