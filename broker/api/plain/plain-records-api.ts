@@ -15,9 +15,9 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { Admission } from '../admission.ts';
+import type { Admission } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import { FetchApi, type FetchRequest, unreadable } from '../fetch/fetch-api.ts';
+import { type FetchApi, type FetchRequest, unreadable } from '../fetch/fetch-api.ts';
 import {
   type PartitionData,
   partitionOverheadBytes,
@@ -25,7 +25,7 @@ import {
 } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
 import type { MetadataSource } from '../metadata-source.ts';
-import { ProduceApi } from '../produce/produce-api.ts';
+import type { ProduceApi } from '../produce/produce-api.ts';
 import type {
   PartitionWrite,
   ProduceRequest,

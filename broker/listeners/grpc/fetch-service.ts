@@ -4,7 +4,7 @@ import type * as wire from '../../../proto/generated/highwater/v1/fetch.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { FetchApi, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
+import { type FetchApi, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
 import type { OffsetQuery } from '../../api/fetch/offsets-api.ts';
 import {
   type PartitionData,

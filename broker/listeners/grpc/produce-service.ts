@@ -5,7 +5,7 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import type { Acks } from '../../../proto/model/acks.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { ProduceApi } from '../../api/produce/produce-api.ts';
+import type { ProduceApi } from '../../api/produce/produce-api.ts';
 import type {
   PartitionWrite,
   ProduceRequest,

@@ -61,7 +61,7 @@ export const profileUseCommand: Command = {
   positionals: ['[name]'],
   options: [{ name: 'none', description: 'Stop using a profile by default.' }],
   examples: ['highwater profile use prod', 'highwater profile use --none'],
-  async run(context) {
+  run(context) {
     const [current] = context.positionals;
     if ((current === undefined) !== context.has('none'))
       throw new UsageError('specify either a profile name or --none');
@@ -75,14 +75,14 @@ export const profileUseCommand: Command = {
     for (const variable of ['HIGHWATER_PROFILE', 'HIGHWATER_BROKERS'])
       if (context.environment[variable] !== undefined)
         context.output.note(`${variable} is set and takes precedence.`);
-    return exitCodes.ok;
+    return Promise.resolve(exitCodes.ok);
   },
 };
 
 export const profileListCommand: Command = {
   options: [],
   examples: ['highwater profile list'],
-  async run({ environment, output }) {
+  run({ environment, output }) {
     const { current, profiles } = loadProfiles(environment);
     if (profiles.size === 0)
       output.print('There are no profiles. Create one with "highwater profile set".');
@@ -97,7 +97,7 @@ export const profileListCommand: Command = {
           token: 'token' in profile,
         })),
       );
-    return exitCodes.ok;
+    return Promise.resolve(exitCodes.ok);
   },
 };
 
