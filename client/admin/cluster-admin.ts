@@ -315,7 +315,8 @@ export class ClusterAdmin {
     const responded = candidates.map(({ nodeId }) => nodeId);
     const silent = expectedCandidates.filter((node) => !responded.includes(node)).join(',');
     if (silent === '') return;
-    const text = `${topic}/${partition}: expected candidate broker ${silent} has not responded; use a dry run to see the available candidates`;
+    const subject = silent.includes(',') ? `brokers ${silent} have` : `broker ${silent} has`;
+    const text = `${topic}/${partition}: expected candidate ${subject} not responded; use a dry run to see the available candidates`;
     throw new HighwaterError('INVALID_REQUEST', text, { facts: { silent } });
   }
 

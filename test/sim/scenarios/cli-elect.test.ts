@@ -248,7 +248,7 @@ describe('cluster elect --without through an older broker that drops expectedCan
     const operator = { addresses: ['host-1:9092'], clientRuntime, run };
     const elect = (lost: string) =>
       runSimulated(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
-    expect((await elect('2')).err).toContain('broker 3,4 has not responded');
+    expect((await elect('2')).err).toContain('brokers 3,4 have not responded');
     cluster.node(4)?.start();
     await world.time.advance(4_000);
     expect((await elect('2')).err).toContain('broker 3 has not responded');

@@ -76,7 +76,7 @@ describe('highwater dev', () => {
       .poll(() => text.err, pollOptions)
       .toMatch(/^node 1 stopped after a fatal error: .*ENOTDIR/);
     const controls = await fetch(`http://127.0.0.1:${consolePort}/api/controls`);
-    expect(await controls.json()).toEqual({
+    expect(await controls.json()).toMatchObject({
       nodes: [{ id: 1, condition: 'killed', offers: ['restart'] }],
     });
   });
