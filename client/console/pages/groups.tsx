@@ -164,7 +164,8 @@ function ResetOffsets({
   readonly onReset: () => void;
 }) {
   const [preview, setPreview] = useState<ResetStepView[] | undefined>(undefined);
-  const topics = topicsOf(view);
+  const others = [...store.cluster.topics.values()].filter(({ isInternal }) => !isInternal);
+  const topics = [...new Set([...topicsOf(view), ...others.map(({ name }) => name)])];
   const submit = async (values: FormValues) => {
     const fields = { ...values, group: view.group, to: readPosition(values) };
     if (preview === undefined) {
