@@ -92,11 +92,6 @@ export function validateList(value: readonly unknown[], label: string): void {
     throw invalidRequest(`${label}: expected a list, not ${formatValue(value)}`);
 }
 
-export function validateStrings(value: readonly string[], label: string): readonly string[] {
-  if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
-  throw invalidRequest(`${label} ${formatValue(value)}: expected a list of strings`);
-}
-
 /** Formats a value for an error message, quoting strings. */
 export function formatValue(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value) : String(value);

@@ -57,7 +57,9 @@ describe('documentation', () => {
       /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:tsx?|md)\b/g;
     const stale = [...documents, ...sources].flatMap((path) =>
       (readProjectFile(path).match(mention) ?? [])
-        .filter((target) => !projectFileExists(target))
+        .filter(
+          (target) => !projectFileExists(target) && !projectFileExists(join(dirname(path), target)),
+        )
         .map((target) => `${path}: ${target}`),
     );
     expect(stale).toEqual([]);

@@ -1,9 +1,12 @@
 /** Uses Jest, with no configuration, to check that acknowledged orders survive a leader crash. */
+const { afterAll, beforeAll, expect, test } = require('@jest/globals');
 const { codecs, connect, defineTopic } = require('highwater');
 const { startCluster } = require('highwater/testing');
 
 const orders = defineTopic({ name: 'orders', value: codecs.json() });
+/** @type {Awaited<ReturnType<typeof startCluster>>} */
 let cluster;
+/** @type {import('highwater').Client} */
 let hw;
 
 beforeAll(async () => {
@@ -32,8 +35,8 @@ test('orders survive the loss of their leader', async () => {
     topics: [orders],
     from: 'earliest',
   })) {
-    items.push(value.item);
+    items.push(value);
     if (items.length === 2) break;
   }
-  expect(items).toEqual(['book', 'lamp']);
+  expect(items).toEqual([{ item: 'book' }, { item: 'lamp' }]);
 }, 30_000);
