@@ -24,7 +24,8 @@ import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
-import { type RecordOf, Topic } from './typed/topic.ts';
+import type { Topic } from './typed/topic.ts';
+import { type RecordOf } from './typed/topic.ts';
 import { formatValue, isHostPort } from './validation.ts';
 import { abortError } from './waiting.ts';
 

@@ -6,7 +6,7 @@ import { isNativeError } from 'node:util/types';
 import type * as Otel from '@opentelemetry/api';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { findRecordError, headerPairs, type ProducerRecord } from './producer/producer-record.ts';
-import { ReadRecord } from './reader/read-record.ts';
+import type { ReadRecord } from './reader/read-record.ts';
 import { preview } from './typed/codecs.ts';
 
 interface Position {

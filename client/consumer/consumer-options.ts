@@ -3,7 +3,8 @@ import type { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
-import { Topic, topicNameOf } from '../typed/topic.ts';
+import type { Topic } from '../typed/topic.ts';
+import { topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,

@@ -6,7 +6,8 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { Tracing } from '../tracing.ts';
-import { encodeRecord, type RecordFor, Topic } from '../typed/topic.ts';
+import type { Topic } from '../typed/topic.ts';
+import { encodeRecord, type RecordFor } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
 import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
 import {

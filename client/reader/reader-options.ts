@@ -3,7 +3,8 @@
 import { type Session, validateSession } from '../session.ts';
 import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
-import { Topic, topicNameOf } from '../typed/topic.ts';
+import type { Topic } from '../typed/topic.ts';
+import { topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,

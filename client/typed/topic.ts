@@ -6,7 +6,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { RecordBytes } from '../../proto/records/record-writer.ts';
 import type { ProducerRecord } from '../producer/producer-record.ts';
-import { ReadRecord } from '../reader/read-record.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
 import {
   andThen,

@@ -155,7 +155,8 @@ export function SendBack({ topic, records, label }: ListProps & { readonly label
     <Action label={label} confirm="Send" submit={submit}>
       <p>
         This copies {plural(letters.length, 'dead letter')} to <b>{sources}</b>, where every group
-        will receive the copies. The originals stay in {topic}. In a compacted topic, a copy replaces any newer value of its key.
+        will receive the copies. The originals stay in {topic}. In a compacted topic, a copy
+        replaces any newer value of its key.
       </p>
     </Action>
   );
