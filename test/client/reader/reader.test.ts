@@ -152,8 +152,12 @@ describe('Reader shutdown', () => {
       broker.endFetches(new HighwaterError('CLOSED', 'forgotten'));
     // A dereferenced WeakRef keeps its target alive until the end of the tick.
     await setImmediate();
-    collect();
-    expect(readers.map((reader) => reader.deref() !== undefined)).toEqual([false, false, false]);
+    const retained = (): boolean[] => {
+      collect();
+      return readers.map((reader) => reader.deref() !== undefined);
+    };
+    // V8 may hold an unreachable object briefly, for example while it optimizes a closure.
+    await expect.poll(retained).toEqual([false, false, false]);
   });
 
   it('throws the abort reason if the signal was already aborted', async () => {
