@@ -3,19 +3,21 @@
  * node-wide memory limits and request metrics. A broker has one, shared by all listeners.
  */
 
+import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { LatencyHistogram, type TrafficStats } from '../observability/metrics/traffic.ts';
-import type {
-  Authorizer,
-  Credentials,
-  Operation,
-  Principal,
-  Resource,
+import {
+  type Authorizer,
+  type Credentials,
+  describeDenial,
+  type Operation,
+  type Principal,
+  type Resource,
 } from '../security/authorizer.ts';
-import type { RequestContext } from './request.ts';
+import { createFailure, type Failure, failureToError, type RequestContext } from './request.ts';
 
 export interface AdmissionOptions {
   readonly authorizer: Authorizer;
@@ -36,6 +38,8 @@ export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'si
   readonly credentials: Credentials;
   readonly timeoutMs: number;
 }
+
+type Caller = Pick<RequestContext, 'principal'>;
 
 /** The principal of a request that another broker has authorized. Compared by identity, not by name. */
 export const forwardingBroker: Principal = { name: 'broker', roles: [] };
@@ -90,13 +94,41 @@ export class Admission {
     return response;
   }
 
-  /** Throws PERMISSION_DENIED unless the client may perform the operation. */
-  authorize(
-    { principal }: Pick<RequestContext, 'principal'>,
-    operation: Operation,
-    resource: Resource,
-  ): void {
-    if (principal !== forwardingBroker) this.#authorizer.authorize(principal, operation, resource);
+  /**
+   * Throws PERMISSION_DENIED unless the client may perform the operation. The error's
+   * `resourceType` fact selects the Kafka error code.
+   */
+  authorize(caller: Caller, operation: Operation, resource: Resource): void {
+    const denial = this.denial(caller, operation, resource);
+    if (denial !== undefined) throw failureToError(denial);
+  }
+
+  /** Like `authorize`, but returns the failure. For requests with a result per resource. */
+  denial(caller: Caller, operation: Operation, resource: Resource): Failure | undefined {
+    if (this.allows(caller, operation, resource)) return undefined;
+    return createFailure(
+      'PERMISSION_DENIED',
+      describeDenial(caller.principal, operation, resource),
+    );
+  }
+
+  /** A check for filtering lists, where a refusal is not an error and is not audited. */
+  allows({ principal }: Caller, operation: Operation, resource: Resource): boolean {
+    return (
+      principal === forwardingBroker || this.#authorizer.allows(principal, operation, resource)
+    );
+  }
+
+  /** Whether the client may perform the operation on at least one resource of this type. */
+  allowsAny({ principal }: Caller, operation: Operation, type: ResourceType): boolean {
+    return principal === forwardingBroker || this.#authorizer.allowsAny(principal, operation, type);
+  }
+
+  /** Every operation that the client may perform on the resource. */
+  authorizedOperations(caller: Caller, resource: Resource): Operation[] {
+    return operationsByResourceType[resource.kind].filter((operation) =>
+      this.allows(caller, operation, resource),
+    );
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Builds a node's authorizer from its config and keeps it in sync with the tokens file. */
 
+import type { ResourceType } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isLoopback } from '../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
@@ -103,8 +104,12 @@ class ReplaceableAuthorizer implements Authorizer {
     return this.#current.authenticate(credentials);
   }
 
-  authorize(principal: Principal, operation: Operation, resource: Resource): void {
-    this.#current.authorize(principal, operation, resource);
+  allows(principal: Principal, operation: Operation, resource: Resource): boolean {
+    return this.#current.allows(principal, operation, resource);
+  }
+
+  allowsAny(principal: Principal, operation: Operation, type: ResourceType): boolean {
+    return this.#current.allowsAny(principal, operation, type);
   }
 
   watch(credentials: Credentials, onChanged: () => void): () => void {

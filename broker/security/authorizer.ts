@@ -2,26 +2,21 @@
  * The authentication and authorization interface used by every listener. Unauthenticated clients
  * cannot learn whether a topic exists (row F24). A principal with any role can see all names.
  */
-import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
 
-/** `read` covers metadata and offsets. `consume` covers fetching, joining groups and committing. */
-export type Operation = 'admin' | 'produce' | 'consume' | 'read';
+import type { AclOperation, ResourceType } from '../../proto/model/acls.ts';
+import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
+import type { Rule } from './core/permissions.ts';
+
+export type Operation = Exclude<AclOperation, 'all'>;
 
 export type Resource =
   | { readonly kind: 'cluster' }
-  | { readonly kind: 'topic'; readonly name: string }
-  | { readonly kind: 'group'; readonly name: string };
+  | { readonly kind: Exclude<ResourceType, 'cluster'>; readonly name: string };
 
 export interface Role {
   /** The role as written in the tokens file. */
   readonly text: string;
-  readonly operations: readonly Operation[];
-  /** Restricts the role to matching topics or groups. */
-  readonly scope?: {
-    readonly kind: 'topic' | 'group';
-    readonly name: string;
-    readonly isPrefix: boolean;
-  };
+  readonly rules: readonly Rule[];
 }
 
 export interface Principal {
@@ -37,8 +32,9 @@ export interface Authorizer {
    * Identifies the client. Throws UNAUTHENTICATED if required credentials are missing or unknown.
    */
   authenticate(credentials: Credentials): Principal;
-  /** Throws PERMISSION_DENIED unless the principal may perform the operation. */
-  authorize(principal: Principal, operation: Operation, resource: Resource): void;
+  allows(principal: Principal, operation: Operation, resource: Resource): boolean;
+  /** Whether the operation is allowed on at least one resource of this type. */
+  allowsAny(principal: Principal, operation: Operation, type: ResourceType): boolean;
   /**
    * Calls `onChanged` once if the credentials are revoked or their principal or roles change, so
    * that long-lived streams can be closed. Returns a function that stops watching. Absent if
@@ -58,5 +54,16 @@ export const allowAllAuthorizer: Authorizer = {
     name: certificateSubject ?? 'anonymous',
     roles: [],
   }),
-  authorize() {},
+  allows: () => true,
+  allowsAny: () => true,
 };
+
+/** The message and facts of a PERMISSION_DENIED error. */
+export function describeDenial({ name }: Principal, operation: Operation, resource: Resource) {
+  const target =
+    resource.kind === 'cluster' ? 'the cluster' : `${resource.kind} "${resource.name}"`;
+  return {
+    message: `principal "${name}" is not authorized to ${operation} ${target}`,
+    facts: { principal: name, operation, resourceType: resource.kind },
+  };
+}

@@ -6,9 +6,11 @@
  * accepted as a bearer token.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
+import { clusterResourceName } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Authorizer, type Principal, permissionsKey } from './authorizer.ts';
-import { authorizeByRole, parseRole, validRoles } from './roles.ts';
+import { Permissions } from './core/permissions.ts';
+import { parseRole, validRoles } from './roles.ts';
 
 const certificatePrefix = 'cert:';
 
@@ -29,6 +31,12 @@ interface TokenEntry {
 export function tokenAuthorizer(text: string, acceptsCertificates = true): Authorizer {
   const entries = text.split('\n').flatMap((line, index) => parseLine(line.trim(), index + 1));
   rejectConflictingEntries(entries);
+  const permissions = new Map(
+    entries.map(({ principal }) => [
+      permissionsKey(principal),
+      new Permissions(principal.roles.flatMap(({ rules }) => rules)),
+    ]),
+  );
   return {
     authenticate(credentials) {
       const token = parseBearerToken(credentials.headers['authorization']);
@@ -44,7 +52,16 @@ export function tokenAuthorizer(text: string, acceptsCertificates = true): Autho
       }
       return principal;
     },
-    authorize: authorizeByRole,
+    allows: (principal, operation, resource) =>
+      permissions
+        .get(permissionsKey(principal))
+        ?.allows(
+          operation,
+          resource.kind,
+          resource.kind === 'cluster' ? clusterResourceName : resource.name,
+        ) ?? false,
+    allowsAny: (principal, operation, type) =>
+      permissions.get(permissionsKey(principal))?.allowsAny(operation, type) ?? false,
   };
 }
 

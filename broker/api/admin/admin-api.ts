@@ -5,6 +5,7 @@ import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
+import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import type {
   AdminChange,
@@ -49,6 +50,26 @@ export interface AdminApiOptions {
   readonly settings: readonly SettingDescription[];
 }
 
+type Permission = readonly [Operation, Resource];
+
+const alterCluster = (): Permission => ['alter', { kind: 'cluster' }];
+
+const requiredPermission: {
+  readonly [Kind in AdminChangeKind]: (request: AdminChange<Kind>) => Permission;
+} = {
+  createTopic: ({ name }) => ['create', { kind: 'topic', name }],
+  deleteTopic: ({ name }) => ['delete', { kind: 'topic', name }],
+  alterTopic: ({ name }) => ['alter-configs', { kind: 'topic', name }],
+  addPartitions: ({ name }) => ['alter', { kind: 'topic', name }],
+  drainBroker: alterCluster,
+  removeBroker: alterCluster,
+  electLeader: alterCluster,
+  reassignPartition: alterCluster,
+  changeVoter: alterCluster,
+  transferController: alterCluster,
+  finaliseFeatures: alterCluster,
+};
+
 /**
  * Administration through any broker. Metadata changes are authorized here and forwarded to the
  * active controller. Descriptions come from this broker's own metadata and replicas.
@@ -69,7 +90,10 @@ export class AdminApi {
     kind: Kind,
     request: AdminChange<Kind>,
   ): Promise<AdminChangeResult<Kind>> {
-    this.#options.admission.authorize(context, 'admin', { kind: 'cluster' });
+    const { admission } = this.#options;
+    // Permission to create on the cluster covers every topic name.
+    if (kind !== 'createTopic' || !admission.allows(context, 'create', { kind: 'cluster' }))
+      admission.authorize(context, ...requiredPermission[kind](request));
     // The controller cannot check this, because brokers create internal topics with the same
     // request.
     if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
@@ -82,7 +106,7 @@ export class AdminApi {
     request: DeleteRecordsRequest,
   ): Promise<{ logStartOffset: Offset }> {
     const { admission, partitions, clock } = this.#options;
-    admission.authorize(context, 'admin', { kind: 'cluster' });
+    admission.authorize(context, 'delete', { kind: 'topic', name: request.topic });
     checkNotInternal(request.topic);
     const deadlineMs = responseDeadline(context, clock);
     return deleteRecords(partitions, request, { clock, deadlineMs, signal: context.signal });
@@ -90,7 +114,7 @@ export class AdminApi {
 
   async describeTopic(context: RequestContext, name: string): Promise<TopicDescription> {
     const { admission, metadata, partitions, clock } = this.#options;
-    admission.authorize(context, 'read', { kind: 'topic', name });
+    admission.authorize(context, 'describe', { kind: 'topic', name });
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
     return this.#descriptions.run(name, context, () =>
       describeTopic(metadata.image, partitions, name, deadline),
@@ -98,7 +122,7 @@ export class AdminApi {
   }
 
   describeCluster(context: RequestContext): ClusterDescription {
-    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     const { metadata, storage } = this.#options;
     return describeCluster(metadata, storage()?.maintenance.space.isOutOfSpace ?? false);
   }
@@ -107,14 +131,14 @@ export class AdminApi {
   async describeQuorum(
     context: RequestContext,
   ): Promise<VoterLiveness & { cluster: ClusterDescription }> {
-    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     const liveness = await this.#options.controller.voterLiveness(context);
     await waitForLatestMetadata(this.#options, context);
     return { ...liveness, cluster: this.describeCluster(context) };
   }
 
   describeBroker(context: RequestContext): DiskUsage & Pick<AdminApiOptions, 'settings'> {
-    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    this.#options.admission.authorize(context, 'describe-configs', { kind: 'cluster' });
     return { ...diskUsage(this.#storage()), settings: this.#options.settings };
   }
 
@@ -123,7 +147,7 @@ export class AdminApi {
     const { admission, metadata } = this.#options;
     admission.authorize(
       context,
-      'read',
+      'describe',
       name === undefined ? { kind: 'cluster' } : { kind: 'topic', name },
     );
     const replicas = [...this.#storage().replicas()];
@@ -140,7 +164,7 @@ export class AdminApi {
     context: RequestContext,
     stream: ClientStream<EventPage>,
   ): StreamSession<EventSubscription> {
-    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     return new EventSession(stream, this.#options);
   }
 

@@ -78,7 +78,7 @@ export class FetchApi {
     const found = this.#options.partitions.find(read);
     if (found.kind === 'failed') return unreadable(read, found.failure);
     try {
-      this.#options.admission.authorize(context, 'consume', {
+      this.#options.admission.authorize(context, 'read', {
         kind: 'topic',
         name: found.topic.name,
       });

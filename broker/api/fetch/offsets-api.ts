@@ -100,7 +100,7 @@ export class OffsetsApi {
       const found = partitions.find(query);
       if (found.kind === 'failed') return { topicId, partition, failure: found.failure };
       const { topic, replica } = found;
-      admission.authorize(lookup.context, 'read', { kind: 'topic', name: topic.name });
+      admission.authorize(lookup.context, 'describe', { kind: 'topic', name: topic.name });
       if (requiresLeader(lookup.level) && !replica.isLeader) {
         const failure = createFailure('NOT_LEADER', { facts: partitions.leaderHint(query) });
         return { topicId, partition, failure };

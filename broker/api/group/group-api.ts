@@ -128,7 +128,7 @@ export class GroupApi {
   }
 
   async findCoordinator(context: RequestContext, group: string): Promise<CoordinatorAddress> {
-    this.#authorize(context, 'read', group);
+    this.#authorize(context, 'describe', group);
     return this.#options.coordinator.find(group);
   }
 
@@ -137,7 +137,7 @@ export class GroupApi {
     context: RequestContext,
     stream: ClientStream<MemberResponse>,
   ): StreamSession<MemberRequest> {
-    const authorize = (group: string): void => this.#authorize(context, 'consume', group);
+    const authorize = (group: string): void => this.#authorize(context, 'read', group);
     const remoteHost = context.connection.replace(/:\d+$/, '');
     return new MemberStream(stream, { ...this.#options, authorize, remoteHost });
   }
@@ -148,7 +148,7 @@ export class GroupApi {
     request: CommitOffsetsRequest,
   ): Promise<CommitResult[]> {
     const { metadata } = this.#options;
-    this.#authorize(context, 'consume', request.group);
+    this.#authorize(context, 'read', request.group);
     const isUnknown = (ref: PartitionRef): boolean =>
       lookupError(metadata.image, ref) !== undefined;
     // The partition may have just been created. A member's commit is checked against its
@@ -171,7 +171,7 @@ export class GroupApi {
     request: FetchOffsetsRequest,
   ): Promise<GroupOffset[]> {
     const { group } = request;
-    this.#authorize(context, 'read', group);
+    this.#authorize(context, 'describe', group);
     const { image } = this.#options.metadata;
     const requested = request.partitions && toPartitionKeys(image, request.partitions);
     return this.#options.coordinator.shardFor(group).read(group, (state = emptyGroup(group)) => {
@@ -194,7 +194,7 @@ export class GroupApi {
   /** Lists the groups that this broker coordinates. */
   async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
     const { admission, coordinator } = this.#options;
-    admission.authorize(context, 'read', { kind: 'cluster' });
+    admission.authorize(context, 'describe', { kind: 'cluster' });
     const leftOut = coordinator.ledElsewhere();
     const summarize = (state: GroupState) => ({
       group: state.group,
@@ -207,7 +207,7 @@ export class GroupApi {
 
   async describe(context: RequestContext, group: string): Promise<GroupDescription> {
     const { coordinator, metadata, partitions, clock } = this.#options;
-    this.#authorize(context, 'read', group);
+    this.#authorize(context, 'describe', group);
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
     return this.#descriptions.run(coordinator.shardFor(group), context, async () => {
       // The shard may have been reloaded while this request was queued.
@@ -227,7 +227,7 @@ export class GroupApi {
 
   async delete(context: RequestContext, request: GroupChange): Promise<void> {
     const { group } = request;
-    this.#authorize(context, 'consume', group);
+    this.#authorize(context, 'delete', group);
     if (this.#completed.has(request)) return;
     const existed = await this.#options.coordinator.shardFor(group).delete(group);
     this.#completed.add(request);

@@ -69,7 +69,7 @@ export class MetadataApi {
 
   async get(context: RequestContext, query: MetadataQuery): Promise<MetadataUpdate> {
     const { admission, metadata, clock } = this.#options;
-    admission.authorize(context, 'read', { kind: 'cluster' });
+    admission.authorize(context, 'describe', { kind: 'cluster' });
     // The common case does not await, so that its work counts towards the listener's time slice.
     if (query.linearizable || query.minRevision > metadata.image.revision) {
       const deadlineMs = responseDeadline(context, clock);
@@ -92,7 +92,7 @@ export class MetadataApi {
     context: RequestContext,
     stream: ClientStream<MetadataUpdate>,
   ): StreamSession<MetadataSubscription> {
-    this.#options.admission.authorize(context, 'read', { kind: 'cluster' });
+    this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     return new MetadataSession(context, stream, this.#options);
   }
 }

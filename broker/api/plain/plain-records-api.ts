@@ -88,7 +88,7 @@ export class PlainRecordsApi {
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
     const routes = this.#route(
       context,
-      'produce',
+      'write',
       request.partitions,
       ({ data }) => 'records' in data,
     );
@@ -134,7 +134,7 @@ export class PlainRecordsApi {
     const { nodeId, partitions: hosted, fetch, leaders } = this.#options;
     const routes = this.#route(
       context,
-      'consume',
+      'read',
       request.partitions,
       (read) => requiresLeader(request.level) || hosted.find(read).kind === 'failed',
     );

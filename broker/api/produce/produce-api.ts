@@ -127,7 +127,7 @@ export class ProduceApi {
     const { admission, partitions, clock } = this.#options;
     const found = partitions.find(request);
     if (found.kind === 'failed') throw failureToError(found.failure);
-    admission.authorize(context, 'produce', { kind: 'topic', name: found.topic.name });
+    admission.authorize(context, 'write', { kind: 'topic', name: found.topic.name });
     const pending = admission.openPendingWrites(context);
     try {
       return await awaitStored(found.replica, request, clock, { signal: context.signal, pending });
@@ -144,7 +144,9 @@ export class ProduceApi {
     context: RequestContext,
     current?: ProducerIdentity,
   ): Promise<ProducerIdentity> {
-    this.#options.admission.authorize(context, 'produce', { kind: 'cluster' });
+    // Any writer may have a producer ID: its epoch only fences in partitions that it writes to.
+    if (!this.#options.admission.allowsAny(context, 'write', 'topic'))
+      this.#options.admission.authorize(context, 'idempotent-write', { kind: 'cluster' });
     if (current !== undefined && current.producerEpoch < maxProducerEpoch)
       return { ...current, producerEpoch: producerEpoch(current.producerEpoch + 1) };
     while (this.#producerIds.next >= this.#producerIds.end) {
@@ -237,7 +239,7 @@ export class ProduceApi {
     const { admission, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
-    admission.authorize(plan.writer, 'produce', { kind: 'topic', name: topic.name });
+    admission.authorize(plan.writer, 'write', { kind: 'topic', name: topic.name });
     checkNotInternal(topic.name);
     const epochFailure = this.#checkLeaderEpoch(write, replica.leaderEpoch);
     if (epochFailure !== undefined) return epochFailure;

@@ -10,7 +10,12 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import type { Authorizer, Credentials, Principal } from '../../security/authorizer.ts';
+import {
+  type Authorizer,
+  type Credentials,
+  describeDenial,
+  type Principal,
+} from '../../security/authorizer.ts';
 import { verifiedSubject } from './http-server.ts';
 
 export type ConsoleAccess =
@@ -93,8 +98,9 @@ export function authorizeRead(
   certificateSubject?: string,
 ): Principal {
   const principal = authorizer.authenticate(httpCredentials(headers, certificateSubject));
-  authorizer.authorize(principal, 'read', { kind: 'cluster' });
-  return principal;
+  if (authorizer.allows(principal, 'describe', { kind: 'cluster' })) return principal;
+  const denial = describeDenial(principal, 'describe', { kind: 'cluster' });
+  throw new HighwaterError('PERMISSION_DENIED', denial.message, denial);
 }
 
 export function httpCredentials(

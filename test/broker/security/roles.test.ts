@@ -11,48 +11,39 @@ const cluster: Resource = { kind: 'cluster' };
 const topic = (name: string): Resource => ({ kind: 'topic', name });
 const group = (name: string): Resource => ({ kind: 'group', name });
 
-function authorize(roles: string, operation: Operation, resource: Resource): void {
+function allows(roles: string, operation: Operation, resource: Resource): boolean {
   const authorizer = tokenAuthorizer(`secret bert ${roles}`);
-  authorizer.authorize(authorizer.authenticate(credentials), operation, resource);
+  return authorizer.allows(authorizer.authenticate(credentials), operation, resource);
 }
 
 describe('scoped roles', () => {
   it.each<[string, Operation, Resource]>([
-    ['produce:topic:orders', 'produce', topic('orders')],
-    ['produce:topic:shop.*', 'produce', topic('shop.orders')],
-    ['produce:topic:shop*', 'produce', topic('shop')],
-    ['produce:topic:orders', 'produce', cluster],
-    ['produce:topic:orders', 'read', cluster],
-    ['produce:topic:orders', 'read', topic('wages')],
-    ['consume:topic:*', 'consume', topic('wages')],
-    ['consume:topic:orders,consume:group:billing', 'consume', group('billing')],
-    ['consume:group:team:billing', 'consume', group('team:billing')],
-    ['consume:topic:orders,consume', 'consume', topic('wages')],
+    ['produce:topic:orders', 'write', topic('orders')],
+    ['produce:topic:shop.*', 'write', topic('shop.orders')],
+    ['produce:topic:shop*', 'write', topic('shop')],
+    ['produce:topic:orders', 'describe', cluster],
+    ['produce:topic:orders', 'describe', topic('wages')],
+    ['consume:topic:*', 'read', topic('wages')],
+    ['consume:topic:orders,consume:group:billing', 'read', group('billing')],
+    ['consume:group:team:billing', 'read', group('team:billing')],
+    ['consume:topic:orders,consume', 'read', topic('wages')],
   ])('%s may %s on %o', (roles, operation, resource) => {
-    expect(() => authorize(roles, operation, resource)).not.toThrow();
+    expect(allows(roles, operation, resource)).toBe(true);
   });
 
   it.each<[string, Operation, Resource]>([
-    ['produce:topic:orders', 'produce', topic('orders-2')],
-    ['produce:topic:shop.*', 'produce', topic('shop_orders')],
-    ['produce:topic:shop.*', 'produce', topic('old.shop.orders')],
-    ['produce:topic:orders', 'consume', topic('orders')],
-    ['produce:topic:*', 'admin', cluster],
-    ['consume:topic:*', 'produce', cluster],
-    ['consume:topic:*', 'consume', cluster],
-    ['consume:topic:*', 'consume', group('billing')],
-    ['consume:group:*', 'consume', topic('orders')],
-    ['produce:topic:orders,consume:topic:wages', 'produce', topic('wages')],
+    ['produce:topic:orders', 'write', topic('orders-2')],
+    ['produce:topic:shop.*', 'write', topic('shop_orders')],
+    ['produce:topic:shop.*', 'write', topic('old.shop.orders')],
+    ['produce:topic:orders', 'read', topic('orders')],
+    ['produce:topic:*', 'alter', cluster],
+    ['consume:topic:*', 'write', cluster],
+    ['consume:topic:*', 'read', cluster],
+    ['consume:topic:*', 'read', group('billing')],
+    ['consume:group:*', 'read', topic('orders')],
+    ['produce:topic:orders,consume:topic:wages', 'write', topic('wages')],
   ])('%s may not %s on %o', (roles, operation, resource) => {
-    expect(() => authorize(roles, operation, resource)).toThrow(
-      expect.objectContaining({ code: 'PERMISSION_DENIED' }),
-    );
-  });
-
-  it('lists the roles of the principal when it denies access', () => {
-    expect(() => authorize('read,consume:topic:orders', 'consume', group('billing'))).toThrow(
-      'principal "bert" is not authorized to consume as group "billing" (roles: read, consume:topic:orders)',
-    );
+    expect(allows(roles, operation, resource)).toBe(false);
   });
 
   it.each([
