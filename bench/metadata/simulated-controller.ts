@@ -23,6 +23,7 @@ import { deltaBetween } from '../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import { eachRecord, encodeRecords } from '../../proto/metadata/records.ts';
 import { replay } from '../../proto/metadata/replay.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { incarnationId, type NodeId, nodeId, storageId, topicId } from '../../proto/model/ids.ts';
 import { offset, revision } from '../../proto/model/offset.ts';
 
@@ -63,7 +64,7 @@ export class SimulatedController {
       peerHost: '127.0.0.1',
       peerPort: 9093,
       featureMin: 0,
-      featureMax: 1,
+      featureMax: featureLevels.featureMax,
       damaged: [],
     };
     this.#commit(decideRegistration(this.image, request, 'gone'));

@@ -28,8 +28,8 @@ export async function ensureStorageId(
 }
 
 /**
- * Reads the bootstrap proposal: the cluster ID and the initial voter set. Undefined for a node that
- * joined an existing cluster.
+ * Reads the bootstrap proposal: the cluster ID, feature level and initial voter set. Undefined for
+ * a node that joined an existing cluster.
  */
 export async function readBootstrapProposal(
   directory: DataDirectory,
@@ -40,6 +40,7 @@ export async function readBootstrapProposal(
   if (typeof cluster !== 'string' || !Array.isArray(voters)) return undefined;
   return {
     clusterId: clusterId(cluster),
+    featureLevel: Number(stored?.['featureLevel'] ?? 1),
     voters: voters.map((voter: { nodeId: number; storageId: string }) => ({
       nodeId: nodeId(voter.nodeId),
       storageId: storageId(voter.storageId),
@@ -55,6 +56,7 @@ export async function writeBootstrapProposal(
   const content = {
     storageId: localStorageId,
     clusterId: proposal.clusterId,
+    featureLevel: proposal.featureLevel ?? 1,
     voters: proposal.voters.map((voter) => ({ ...voter })),
   };
   await writeCheckedFile(directory.fs, { directory: directory.path, name: 'formation' }, content);

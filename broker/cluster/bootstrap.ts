@@ -3,18 +3,19 @@
  *
  * A node that reaches any formatted voter of `--quorum` joins its cluster. If all voters are
  * reachable and empty, they bootstrap:
- * 1. The voter with the lowest ID proposes a cluster ID and the voters' storage IDs.
+ * 1. The voter with the lowest ID proposes a cluster ID, a feature level and the voters' storage IDs.
  * 2. Every other voter formats its directory and confirms.
  * 3. The proposer formats its own directory.
  *
  * Storage IDs and the proposal are durable before they are sent, so a crash at any point leads to
  * the same cluster.
  */
-import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
+import { type Formation, MeetResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
 import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { defaultLinkTimings } from '../../proto/link/timings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { type ClusterId, clusterId, type NodeId, type StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
@@ -84,8 +85,8 @@ function rejectRegistration(): Promise<never> {
 class Bootstrap {
   readonly #options: BootstrapOptions;
   readonly #requests = new Map<NodeId, LinkRequests>();
-  /** The storage IDs of the voters that responded and are still unformatted. */
-  readonly #emptyVoters = new Map<NodeId, StorageId>();
+  /** The latest responses of the voters that are still unformatted. */
+  readonly #emptyVoters = new Map<NodeId, MeetResponse>();
   #lastLoggedAbsent = '';
   /** Ensures a single format: a node can receive a proposal and discover the cluster at once. */
   #formatting: Promise<void> | undefined;
@@ -100,7 +101,7 @@ class Bootstrap {
   async handleMeet(request: {
     readonly nodeId: NodeId;
     readonly formation?: Formation | undefined;
-  }): Promise<{ storageId: StorageId; clusterId?: string }> {
+  }): Promise<MeetResponse> {
     const { directory, storageId: localStorageId } = this.#options;
     if (!this.#emptyVoters.has(request.nodeId)) this.#wake();
     if (directory.identity === undefined && request.formation !== undefined)
@@ -109,7 +110,7 @@ class Bootstrap {
     await this.#formatting;
     const cluster = directory.identity?.clusterId;
     return cluster === undefined
-      ? { storageId: localStorageId }
+      ? { storageId: localStorageId, featureMax: featureLevels.featureMax }
       : { storageId: localStorageId, clusterId: cluster };
   }
 
@@ -157,21 +158,26 @@ class Bootstrap {
 
   /**
    * Returns a durable proposal, so that the same one is made again after a crash. A stored proposal
-   * with different storage IDs is replaced: all current voters are empty, so none of them accepted
-   * it, and it can never be accepted in full.
+   * with different storage IDs or another feature level is replaced: all current voters are empty,
+   * so none of them accepted it.
    */
   async #prepareProposal(others: readonly PeerAddress[]): Promise<Formation> {
     const { directory, random, nodeId: self, storageId: localStorageId } = this.#options;
     const peers = others.map((voter) => ({
       nodeId: voter.nodeId,
-      storageId: this.#emptyVoters.get(voter.nodeId) ?? localStorageId,
+      storageId: this.#emptyVoters.get(voter.nodeId)?.storageId ?? localStorageId,
     }));
     const voters = [{ nodeId: self, storageId: localStorageId }, ...peers];
+    const featureLevel = Math.min(
+      featureLevels.featureMax,
+      ...Array.from(this.#emptyVoters.values(), ({ featureMax = 1 }) => featureMax),
+    );
     const stored = await readBootstrapProposal(directory);
     const storages = new Set(stored?.voters.map((voter) => voter.storageId));
     const includesAll = voters.every((voter) => storages.has(voter.storageId));
-    if (stored !== undefined && includesAll && storages.size === voters.length) return stored;
-    const proposal = { clusterId: clusterId(random.uuid()), voters };
+    if (stored?.featureLevel === featureLevel && includesAll && storages.size === voters.length)
+      return stored;
+    const proposal = { clusterId: clusterId(random.uuid()), featureLevel, voters };
     await writeBootstrapProposal(directory, localStorageId, proposal);
     return proposal;
   }
@@ -220,7 +226,7 @@ class Bootstrap {
       const request = { nodeId, storageId: localStorageId, formation };
       const response = await callControl(requests, controlMethods.meet, request, requestTimeoutMs);
       if (response.clusterId !== undefined) return clusterId(response.clusterId);
-      this.#emptyVoters.set(voter.nodeId, response.storageId);
+      this.#emptyVoters.set(voter.nodeId, response);
     } catch {
       this.#emptyVoters.delete(voter.nodeId);
     }

@@ -247,7 +247,7 @@ async function openRaftStore(options: ControllerRoleOptions): Promise<RaftStore>
     const proposal = await readBootstrapProposal(directory);
     // Ignore a failed proposal if the node went on to join a different cluster.
     if (proposal?.clusterId === clusterId)
-      await bootstrapCluster(opened, clusterId, initialVoters(proposal, quorum));
+      await bootstrapCluster(opened, proposal, initialVoters(proposal, quorum));
     else await opened.persist([{ kind: 'persist-hard-state', hard: opened.loaded.hard }]);
   }
   await markRaftStateStored(directory);

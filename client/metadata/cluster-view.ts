@@ -28,6 +28,8 @@ export interface TopicView {
 export interface ClusterView {
   readonly clusterId: string;
   readonly revision: Revision;
+  /** The cluster's finalized feature level, or 0 before the first update. */
+  readonly featureLevel: number;
   readonly brokers: ReadonlyMap<NodeId, Broker>;
   readonly topicsById: ReadonlyMap<TopicId, TopicView>;
   readonly topicsByName: ReadonlyMap<string, TopicView>;
@@ -39,6 +41,7 @@ export interface ClusterView {
 export const emptyView: ClusterView = {
   clusterId: '',
   revision: revision(0),
+  featureLevel: 0,
   brokers: new Map(),
   topicsById: new Map(),
   topicsByName: new Map(),
@@ -66,6 +69,7 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
   return {
     clusterId: update.clusterId === '' ? view.clusterId : update.clusterId,
     revision: update.revision,
+    featureLevel: update.featureLevel ?? 1,
     brokers,
     topicsById,
     topicsByName: new Map(Array.from(topicsById.values(), (topic) => [topic.name, topic])),

@@ -1,24 +1,24 @@
+import { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
-import type { ClusterId } from '../../proto/model/ids.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import type { LogEntry } from '../raft/core/log.ts';
 import type { Voter } from '../raft/core/voter.ts';
 import type { QuorumStore } from '../raft/store.ts';
 
 /**
- * Durably writes a new cluster's first two entries to an empty store: the voter set and the cluster
- * ID. Every initial voter writes identical entries before it joins, so no leader can overwrite
- * them.
+ * Durably writes a new cluster's first two entries to an empty store: the voter set, then the
+ * cluster ID and feature level. Every initial voter writes identical entries before it joins, so no
+ * leader can overwrite them.
  */
 export async function bootstrapCluster(
   store: QuorumStore,
-  cluster: ClusterId,
+  { clusterId, featureLevel = 1 }: Pick<Formation, 'clusterId' | 'featureLevel'>,
   voters: readonly Voter[],
 ): Promise<void> {
   const bootstrapTerm = term(1);
   const formed = record('clusterFormed', {
-    clusterId: cluster,
-    featureLevel: 1,
+    clusterId,
+    featureLevel,
     voters: voters.map(({ nodeId, storageId, host, port }) => ({
       nodeId,
       storageId,

@@ -2,6 +2,7 @@
 import type { MetadataLog } from '../../controller/state/decision-queue.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
@@ -19,7 +20,11 @@ export function loneController(machine = new MetadataStateMachine(silentLogger))
   };
   commit(
     encodeRecords([
-      record('clusterFormed', { clusterId: theCluster, voters: [], featureLevel: 1 }),
+      record('clusterFormed', {
+        clusterId: theCluster,
+        voters: [],
+        featureLevel: featureLevels.featureMax,
+      }),
       registered(1),
     ]),
   );

@@ -6,6 +6,7 @@
 
 import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { supportsFeature } from '../../../proto/model/feature-levels.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -19,8 +20,11 @@ import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import { logName } from '../../storage/log-key.ts';
 import { PartitionCoordinatorLog } from './coordinator-log.ts';
-import type { CoordinatorShard } from './coordinator-shard.ts';
-import { coordinatorLoading, type ShardOptions } from './coordinator-shard.ts';
+import {
+  type CoordinatorShard,
+  coordinatorLoading,
+  type ShardOptions,
+} from './coordinator-shard.ts';
 
 /** What every coordinator needs from its broker. */
 export interface CoordinatorOptions {
@@ -274,6 +278,10 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     const shard = this.#definition.createShard({
       log: new PartitionCoordinatorLog(replica, epoch, clock),
       clock,
+      skipsUnknownRecords: !supportsFeature(
+        this.#options.image().featureLevel,
+        'strictCoordinatorLogs',
+      ),
       onFailed: (code) => this.#reloadLater(replica, shard, code),
     });
     this.#shards.set(replica, { epoch, shard });
@@ -307,6 +315,16 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   #logFailure(replica: Partition, code: ErrorCode): void {
     const { topicId, partition } = replica;
     const topic = this.#definition.topic.name;
+    const name = logName(replica);
+    if (code === 'UNSUPPORTED_VERSION') {
+      const message = `The log of ${topic}/${partition} has a record that this version cannot read, so its coordinator is unavailable. Upgrade this node.`;
+      return this.#logOnce.error(
+        'coordinator-record-unknown',
+        message,
+        { topicId, partition },
+        name,
+      );
+    }
     if (code !== 'DAMAGED_LOG') {
       const message = 'Reloading the coordinator partition after a failed read or write.';
       return this.#options.logger.warn('coordinator-reloading', message, {
@@ -315,7 +333,6 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         code,
       });
     }
-    const name = logName(replica);
     const message =
       `The log of ${topic}/${partition} is corrupt, so its coordinator is unavailable until another replica leads. ` +
       `If there is no other replica, discard its contents: stop this node, move logs/${name} to quarantine/${name}-damaged ` +

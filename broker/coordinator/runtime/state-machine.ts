@@ -10,7 +10,7 @@ export interface StateMachine<State, Change> {
   /** Applies one record. This is the only way the state changes, both live and during a load. */
   replay(state: State, record: Change, timestampMs: number): void;
   encode(record: Change): StoredRecord;
-  /** Returns undefined to skip the record. */
+  /** Returns undefined for an unknown record, which fails the load. */
   decode(key: Buffer | null, value: Buffer | null): Change | undefined;
   /**
    * Whether the record is valid without the records that follow it in its decision. A large

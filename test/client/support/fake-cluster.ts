@@ -15,6 +15,7 @@ import {
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   type NodeId,
   nodeId,
@@ -103,6 +104,7 @@ export class FakeCluster {
   hasController = true;
   /** False imitates older brokers, which do not report adding and removing replicas. */
   tellsMoves = true;
+  featureLevel: number = featureLevels.featureMax;
   /** While false, reassignments never complete. */
   completesReassignments = true;
   /** While false, removing a broker starts no reassignments. */
@@ -275,6 +277,7 @@ export class FakeCluster {
       removedBrokers: [],
       stale: false,
       tellsMoves: this.tellsMoves,
+      featureLevel: this.featureLevel,
     };
   }
 

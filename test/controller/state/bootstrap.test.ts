@@ -25,7 +25,11 @@ describe('bootstrapCluster', () => {
       const store = await new MemoryKeyValueStorage()
         .mount()
         .open('meta', { durability: 'synced', tables: quorumTables });
-      await bootstrapCluster(await openQuorumStore(store), clusterId(uuid(9)), voters);
+      await bootstrapCluster(
+        await openQuorumStore(store),
+        { clusterId: clusterId(uuid(9)) },
+        voters,
+      );
       const { loaded } = await openQuorumStore(store);
       dueMs.push(createMember({ self, timing, ...loaded, now: 0, random: 0.5 }).electionDueAt);
     }

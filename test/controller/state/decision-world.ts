@@ -39,6 +39,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   incarnationId,
   nodeId,
@@ -172,7 +173,7 @@ export class DecisionWorld {
       peerHost: 'localhost',
       peerPort: 9100 + id,
       featureMin: 1,
-      featureMax: 1,
+      featureMax: featureLevels.featureMax,
       damaged: [],
       ...change,
     };

@@ -3,6 +3,7 @@ import { controlMethods } from '../../../proto/link/control-methods.ts';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/frame.ts';
 import { encodeHello } from '../../../proto/link/hello.ts';
 import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelope.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { linkStreamKinds } from '../../../proto/runtime/link.ts';
 import { mutate } from '../mutate.ts';
@@ -108,7 +109,7 @@ function buildHello(
       incarnationId: incarnationId(uuid()),
       nodeId: nodeId(senderId),
       featureMin: 1,
-      featureMax: 1,
+      featureMax: featureLevels.featureMax,
     },
     recipient: nodeId(target.nodeId),
     streamCreditBytes: oneOf(random, [0, 65_536, 2 ** 32 - 1]),

@@ -5,6 +5,7 @@ import type {
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   clusterId,
   incarnationId,
@@ -56,7 +57,7 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
     peerHost: 'localhost',
     peerPort: 9100 + id,
     featureMin: 1,
-    featureMax: 1,
+    featureMax: featureLevels.featureMax,
   });
 }
 
@@ -64,7 +65,11 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
 export function clusterOf(...ids: number[]): MetadataImage {
   let image = after(
     emptyImage,
-    record('clusterFormed', { clusterId: theCluster, voters: [], featureLevel: 1 }),
+    record('clusterFormed', {
+      clusterId: theCluster,
+      voters: [],
+      featureLevel: featureLevels.featureMax,
+    }),
   );
   for (const id of ids) {
     image = after(image, registered(id));

@@ -35,6 +35,7 @@ import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   incarnationId,
   type NodeId,
@@ -375,7 +376,7 @@ class ProductionController {
       peerHost: 'localhost',
       peerPort: 9_100,
       featureMin: 1,
-      featureMax: 1,
+      featureMax: featureLevels.featureMax,
       damaged: [],
     };
     this.#commit(decideRegistration(this.image, request, 'gone'));

@@ -107,6 +107,8 @@ export interface MetadataUpdate {
   /** More messages follow. Buffer `topics` and `deleted_topics`, and apply them with the next message
    * that is not continued. A topic may appear in several messages with different partitions. */
   readonly isContinued: boolean;
+  /** The cluster's finalized feature level, or 0 before the broker has any metadata. Absent means 1. */
+  readonly featureLevel?: number | undefined;
 }
 
 export const MetadataUpdate = {
@@ -122,6 +124,7 @@ export const MetadataUpdate = {
     if (message.controller !== undefined) writer.uint32(72).uint32(message.controller);
     if (message.tellsMoves) writer.uint32(80).bool(message.tellsMoves);
     if (message.isContinued) writer.uint32(88).bool(message.isContinued);
+    if (message.featureLevel !== undefined) writer.uint32(96).uint32(message.featureLevel);
     return writer;
   },
   encode(message: MetadataUpdate): readonly Uint8Array[] {
@@ -139,6 +142,7 @@ export const MetadataUpdate = {
     let controller_: NodeId | undefined = undefined;
     let tellsMoves_: boolean = false;
     let isContinued_: boolean = false;
+    let featureLevel_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -154,11 +158,12 @@ export const MetadataUpdate = {
         case 72: controller_ = applyBrand(makeNodeId, reader.uint32(), 'controller'); break;
         case 80: tellsMoves_ = reader.bool(); break;
         case 88: isContinued_ = reader.bool(); break;
+        case 96: featureLevel_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, tellsMoves: tellsMoves_, isContinued: isContinued_ };
+    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, tellsMoves: tellsMoves_, isContinued: isContinued_, featureLevel: featureLevel_ };
   },
   decode(bytes: Uint8Array): MetadataUpdate {
     return decodeMessage('MetadataUpdate', bytes, (reader) => MetadataUpdate.read(reader, reader.len));

@@ -856,12 +856,15 @@ export interface MeetResponse {
   readonly storageId: StorageId;
   /** Set if the node belongs to a cluster, possibly as a result of this request. */
   readonly clusterId?: string | undefined;
+  /** The highest feature level that an unformatted node supports. Absent means 1. */
+  readonly featureMax?: number | undefined;
 }
 
 export const MeetResponse = {
   write(message: MeetResponse, writer: Writer): Writer {
     if (message.storageId.length > 0) writer.uint32(10).string(message.storageId);
     if (message.clusterId !== undefined) writer.uint32(18).string(message.clusterId);
+    if (message.featureMax !== undefined) writer.uint32(24).uint32(message.featureMax);
     return writer;
   },
   encode(message: MeetResponse): readonly Uint8Array[] {
@@ -870,16 +873,18 @@ export const MeetResponse = {
   read(reader: Reader, end: number): MeetResponse {
     let storageId_: StorageId = '' as StorageId;
     let clusterId_: string | undefined = undefined;
+    let featureMax_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: storageId_ = countValue(applyBrand(makeStorageId, reader.string(), 'storage_id')); break;
         case 18: clusterId_ = countValue(reader.string()); break;
+        case 24: featureMax_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { storageId: storageId_, clusterId: clusterId_ };
+    return { storageId: storageId_, clusterId: clusterId_, featureMax: featureMax_ };
   },
   decode(bytes: Uint8Array): MeetResponse {
     return decodeMessage('MeetResponse', bytes, (reader) => MeetResponse.read(reader, reader.len));
@@ -890,12 +895,15 @@ export const MeetResponse = {
 export interface Formation {
   readonly clusterId: ClusterId;
   readonly voters: readonly FoundingVoter[];
+  /** The highest level that all initial voters support. Absent means 1. */
+  readonly featureLevel?: number | undefined;
 }
 
 export const Formation = {
   write(message: Formation, writer: Writer): Writer {
     if (message.clusterId.length > 0) writer.uint32(10).string(message.clusterId);
     for (const item of message.voters) FoundingVoter.write(item, writer.uint32(18).fork()).ldelim();
+    if (message.featureLevel !== undefined) writer.uint32(24).uint32(message.featureLevel);
     return writer;
   },
   encode(message: Formation): readonly Uint8Array[] {
@@ -904,16 +912,18 @@ export const Formation = {
   read(reader: Reader, end: number): Formation {
     let clusterId_: ClusterId = '' as ClusterId;
     const voters_: FoundingVoter[] = [];
+    let featureLevel_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: clusterId_ = countValue(applyBrand(makeClusterId, reader.string(), 'cluster_id')); break;
         case 18: checkListLimit(voters_.length, 'voters'); voters_.push(FoundingVoter.read(reader, beginNested(reader))); break;
+        case 24: featureLevel_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, voters: voters_ };
+    return { clusterId: clusterId_, voters: voters_, featureLevel: featureLevel_ };
   },
   decode(bytes: Uint8Array): Formation {
     return decodeMessage('Formation', bytes, (reader) => Formation.read(reader, reader.len));

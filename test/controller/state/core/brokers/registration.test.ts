@@ -126,7 +126,7 @@ describe('broker registration', () => {
   });
 
   it.each([
-    ['UNSUPPORTED_VERSION', { featureMin: 2, featureMax: 3 }],
+    ['UNSUPPORTED_VERSION', { featureMin: 3, featureMax: 4 }],
     ['INVALID_REQUEST', { port: 0 }],
     ['INVALID_REQUEST', { peerPort: 70_000 }],
     ['INVALID_REQUEST', { host: '' }],
