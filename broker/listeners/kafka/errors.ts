@@ -1,0 +1,141 @@
+/**
+ * Translates Highwater's errors to Kafka's. How a client reacts to a code depends on the API: Java's
+ * consumer throws at REQUEST_TIMED_OUT in a fetch, which its producer retries. Each family of APIs
+ * therefore has its own mapping, limited to codes that clients expect there.
+ */
+import { type KafkaErrorName, kafkaErrors } from '../../../proto/kafka/error-codes.ts';
+import { type ErrorCode, errorTable, type HighwaterError } from '../../../proto/model/errors.ts';
+import type { Failure } from '../../api/request.ts';
+
+/** Named like the fields of most responses, so that it can be spread into them. */
+export interface KafkaError {
+  readonly errorCode: number;
+  readonly errorMessage: string;
+}
+
+export type ErrorMapping = (error: Failure | HighwaterError) => KafkaError;
+
+type CodeTable = Partial<Record<ErrorCode, KafkaErrorName>>;
+
+/** Messages can quote client input, and must stay within Kafka's limit for strings. */
+const maxMessageLength = 2000;
+
+export function kafkaError(name: KafkaErrorName, message: string): KafkaError {
+  return { errorCode: kafkaErrors[name], errorMessage: message.slice(0, maxMessageLength) };
+}
+
+/** Codes that mean the same in every family. */
+const commonCodes: CodeTable = {
+  UNKNOWN_TOPIC: 'UNKNOWN_TOPIC_OR_PARTITION',
+  UNKNOWN_PARTITION: 'UNKNOWN_TOPIC_OR_PARTITION',
+  TOPIC_EXISTS: 'TOPIC_ALREADY_EXISTS',
+  INVALID_TOPIC: 'INVALID_TOPIC_EXCEPTION',
+  INVALID_CONFIG: 'INVALID_CONFIG',
+  INVALID_PARTITIONS: 'INVALID_PARTITIONS',
+  INVALID_REPLICATION_FACTOR: 'INVALID_REPLICATION_FACTOR',
+  INVALID_REASSIGNMENT: 'INVALID_REPLICA_ASSIGNMENT',
+  INVALID_REQUEST: 'INVALID_REQUEST',
+  OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
+  UNKNOWN_GROUP: 'GROUP_ID_NOT_FOUND',
+  UNKNOWN_MEMBER: 'UNKNOWN_MEMBER_ID',
+  STALE_GENERATION: 'ILLEGAL_GENERATION',
+  GROUP_NOT_EMPTY: 'NON_EMPTY_GROUP',
+  UNSUPPORTED_VERSION: 'UNSUPPORTED_VERSION',
+  UNSUPPORTED_COMPRESSION: 'UNSUPPORTED_COMPRESSION_TYPE',
+  RECORD_TOO_LARGE: 'MESSAGE_TOO_LARGE',
+  MESSAGE_TOO_LARGE: 'MESSAGE_TOO_LARGE',
+};
+
+/** Maps every error after which the client should look for another broker. */
+function wrongBroker(name: KafkaErrorName): CodeTable {
+  return {
+    NOT_LEADER: name,
+    LEADER_NOT_AVAILABLE: name,
+    LEASE_LOST: name,
+    POSSIBLE_LOSS: name,
+    SHUTTING_DOWN: name,
+    BROKER_FENCED: name,
+  };
+}
+
+function storageFailure(name: KafkaErrorName): CodeTable {
+  return { DISK_FULL: name, STORAGE_ERROR: name, DAMAGED_LOG: name };
+}
+
+/** An unlisted code becomes `retriable` if a retry may help, and otherwise a final error. */
+function createMapping(retriable: KafkaErrorName, codes: CodeTable): ErrorMapping {
+  return ({ code, message }) => {
+    const fallback = errorTable[code].retriable ? retriable : 'UNKNOWN_SERVER_ERROR';
+    return kafkaError(codes[code] ?? commonCodes[code] ?? fallback, message);
+  };
+}
+
+const produceErrorByCode = createMapping('REQUEST_TIMED_OUT', {
+  ...wrongBroker('NOT_LEADER_OR_FOLLOWER'),
+  ...storageFailure('KAFKA_STORAGE_ERROR'),
+  NOT_ENOUGH_REPLICAS: 'NOT_ENOUGH_REPLICAS',
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
+  SEMI_SYNC_OFF: 'INVALID_REQUIRED_ACKS',
+  CORRUPT_BATCH: 'CORRUPT_MESSAGE',
+  INVALID_RECORD: 'INVALID_RECORD',
+  INVALID_TIMESTAMP: 'INVALID_TIMESTAMP',
+  OUT_OF_ORDER_SEQUENCE: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  // Never DUPLICATE_SEQUENCE_NUMBER, which clients report as a success.
+  DUPLICATE_SEQUENCE: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  PRODUCER_FENCED: 'INVALID_PRODUCER_EPOCH',
+  UNKNOWN_PRODUCER: 'UNKNOWN_PRODUCER_ID',
+  PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',
+});
+
+/** For Produce. librdkafka takes most retriable codes to mean "not written", but not a timeout. */
+export const produceError: ErrorMapping = (error) => {
+  const { retriable, outcome } = errorTable[error.code];
+  const maybeWritten = 'maybeWritten' in error ? error.maybeWritten : error.mayHaveBeenApplied;
+  if (retriable && maybeWritten && outcome === 'not-written')
+    return kafkaError('REQUEST_TIMED_OUT', error.message);
+  return produceErrorByCode(error);
+};
+
+/** For Fetch, ListOffsets and OffsetForLeaderEpoch. */
+export const fetchError = createMapping('OFFSET_NOT_AVAILABLE', {
+  ...wrongBroker('NOT_LEADER_OR_FOLLOWER'),
+  ...storageFailure('KAFKA_STORAGE_ERROR'),
+  LEADERSHIP_LOST: 'NOT_LEADER_OR_FOLLOWER',
+  FENCED_LEADER_EPOCH: 'FENCED_LEADER_EPOCH',
+  UNKNOWN_LEADER_EPOCH: 'UNKNOWN_LEADER_EPOCH',
+  PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',
+});
+
+const coordinatorCodes: CodeTable = {
+  ...wrongBroker('NOT_COORDINATOR'),
+  ...storageFailure('NOT_COORDINATOR'),
+  NOT_COORDINATOR: 'NOT_COORDINATOR',
+  COORDINATOR_LOADING: 'COORDINATOR_LOAD_IN_PROGRESS',
+  CONTROLLER_NOT_AVAILABLE: 'COORDINATOR_LOAD_IN_PROGRESS',
+  OVERLOADED: 'COORDINATOR_LOAD_IN_PROGRESS',
+};
+
+/** For groups and their offsets. */
+export const groupError = createMapping('COORDINATOR_NOT_AVAILABLE', {
+  ...coordinatorCodes,
+  PERMISSION_DENIED: 'GROUP_AUTHORIZATION_FAILED',
+});
+
+/** For the transaction coordinator. */
+export const transactionError = createMapping('COORDINATOR_NOT_AVAILABLE', {
+  ...coordinatorCodes,
+  PRODUCER_FENCED: 'PRODUCER_FENCED',
+  PERMISSION_DENIED: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+});
+
+/** For the administration of topics and partitions. */
+export const topicError = createMapping('REQUEST_TIMED_OUT', {
+  NOT_LEADER: 'NOT_LEADER_OR_FOLLOWER',
+  LEADER_NOT_AVAILABLE: 'LEADER_NOT_AVAILABLE',
+  PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',
+});
+
+/** For the administration of the cluster. */
+export const clusterError = createMapping('REQUEST_TIMED_OUT', {
+  PERMISSION_DENIED: 'CLUSTER_AUTHORIZATION_FAILED',
+});

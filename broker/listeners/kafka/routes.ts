@@ -1,0 +1,11 @@
+import type { BrokerApi } from '../../api/broker-api.ts';
+import { KafkaRouter } from './router.ts';
+
+/** Each function registers the handlers of one family of APIs. */
+const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [];
+
+export function createKafkaRouter(api: BrokerApi): KafkaRouter {
+  const router = new KafkaRouter();
+  for (const register of families) register(router, api);
+  return router;
+}
