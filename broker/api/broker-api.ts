@@ -1,4 +1,5 @@
 import type { NodeId } from '../../proto/model/ids.ts';
+import { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
@@ -33,6 +34,7 @@ export interface BrokerApiOptions
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
   readonly leaders: LeaderGateway;
+  readonly calls: BrokerCalls;
   readonly coordinator: GroupCoordinator;
 }
 

@@ -8,6 +8,7 @@ import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
+import { BrokerCalls } from '../cluster/broker-calls.ts';
 import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { ControllerClient } from '../cluster/controller-client.ts';
@@ -18,6 +19,7 @@ import {
   createGroupCoordinator,
   type GroupCoordinator,
 } from '../coordinator/group/group-coordinator.ts';
+import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
@@ -129,7 +131,7 @@ export class BrokerRole {
 
   /** Builds the broker API and registers its gRPC services. */
   serve(server: RpcServer): void {
-    const { nodeId, machine, directory, authorizer, time, offsetsRetentionMs } = this.#options;
+    const { nodeId, machine, directory, authorizer } = this.#options;
     const { clock, logger, random } = machine;
     invariant(
       directory.identity !== undefined,
@@ -146,39 +148,52 @@ export class BrokerRole {
       links: this.#cluster.links,
       brokerEpoch: () => this.brokerEpoch,
     });
-    this.#groups = createGroupCoordinator({
-      nodeId,
-      clock,
-      logger,
-      image,
-      replicas,
-      offsetsRetentionMs,
-      watchImage: (listener) => metadata.watch(listener),
-      createTopic: (topic) => controller.createInternalTopic(topic),
-      expiryTime: () => time.confirmed(),
-      busyBytes: machine.groupBusyBytes,
-    });
-    const forwarding = {
+    const peers = {
       clock,
       logger,
       endpoint: this.#options.endpoint,
       addressOf: (node: NodeId) => metadata.peerAddressOf(node),
     };
+    const calls = new BrokerCalls({ ...peers, nodeId, random, metadata });
+    const coordinators = this.#startCoordinators(controller, calls);
     const api = createBrokerApi({
       nodeId,
       clock,
       authorizer,
       metadata,
       controller,
-      leaders: new LeaderClient(forwarding),
+      leaders: new LeaderClient(peers),
+      calls,
       traffic: this.traffic,
-      coordinator: this.#groups,
+      ...coordinators,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       settings: this.#options.settings,
     });
-    serveForwarded(api, forwarding);
+    serveForwarded(api, calls, clock);
+    calls.listen();
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
+  }
+
+  #startCoordinators(controller: ControllerClient, calls: BrokerCalls) {
+    const { nodeId, machine, time, offsetsRetentionMs } = this.#options;
+    const shared: CoordinatorOptions & { readonly calls: BrokerCalls } = {
+      nodeId,
+      calls,
+      clock: machine.clock,
+      logger: machine.logger,
+      image: () => this.metadata.image,
+      replicas: () => this.#replicaManager,
+      watchImage: (listener) => this.metadata.watch(listener),
+      createTopic: (topic) => controller.createInternalTopic(topic),
+    };
+    this.#groups = createGroupCoordinator({
+      ...shared,
+      offsetsRetentionMs,
+      expiryTime: () => time.confirmed(),
+      busyBytes: machine.groupBusyBytes,
+    });
+    return { coordinator: this.#groups };
   }
 
   /** Starts registration and metadata updates. Call it once the listeners are bound. */

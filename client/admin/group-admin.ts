@@ -15,7 +15,7 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
-import { CoordinatorClient } from '../consumer/coordinator-client.ts';
+import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
 import { formatCommitNote, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
 import { failureToError } from '../errors.ts';
 import { withJson } from '../json.ts';
@@ -258,14 +258,14 @@ export class GroupAdmin {
     group: string,
     limits: CallLimits,
     run: (
-      coordinator: CoordinatorClient,
+      coordinator: GroupCoordinatorClient,
       timeoutMs: number,
       signal: AbortSignal,
     ) => Promise<Result>,
   ): Promise<Result> {
     const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
       validateLimits(limits);
-    const coordinator = new CoordinatorClient(this.#context, group, signal);
+    const coordinator = new GroupCoordinatorClient(this.#context, group, signal);
     try {
       return await run(coordinator, timeoutMs, signal);
     } finally {
@@ -410,7 +410,7 @@ interface GroupResetRequest {
 
 async function resetGroup(
   context: ClientContext,
-  coordinator: CoordinatorClient,
+  coordinator: GroupCoordinatorClient,
   { group, reset, timeoutMs, signal }: GroupResetRequest,
 ): Promise<GroupResetStep[]> {
   rejectUnknownOptions(validateOptions(reset, 'reset'), resetOptionNames, 'reset');

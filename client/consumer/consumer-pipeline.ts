@@ -15,7 +15,7 @@ import { Session } from '../session.ts';
 import { AssignmentManager } from './assignment-manager.ts';
 import { ConsumerMonitor } from './consumer-monitor.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
-import { CoordinatorClient } from './coordinator-client.ts';
+import { GroupCoordinatorClient } from './group-coordinator-client.ts';
 import { GroupMembership } from './group-membership.ts';
 import type { HandlerLanes } from './handler-lanes.ts';
 import { OffsetCommitter } from './offset-committer.ts';
@@ -24,7 +24,7 @@ import { RecordSource } from './record-source.ts';
 
 export class ConsumerPipeline {
   readonly settings: ConsumerSettings;
-  readonly coordinator: CoordinatorClient;
+  readonly coordinator: GroupCoordinatorClient;
   readonly membership: GroupMembership;
   readonly committer: OffsetCommitter;
   readonly fetcher: Fetcher;
@@ -45,7 +45,7 @@ export class ConsumerPipeline {
     this.#context = context;
     this.settings = { ...settings, onEvent: (event) => void this.#emit(settings, event) };
     this.#committedMs = context.runtime.clock.now();
-    this.coordinator = new CoordinatorClient(context, settings.group, this.#stop.signal);
+    this.coordinator = new GroupCoordinatorClient(context, settings.group, this.#stop.signal);
     this.membership = this.#createMembership();
     this.#monitor = new ConsumerMonitor(context, settings, this.membership);
     this.committer = new OffsetCommitter(this.coordinator, () => ({

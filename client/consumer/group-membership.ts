@@ -26,7 +26,7 @@ import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
 import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
-import type { CoordinatorClient } from './coordinator-client.ts';
+import type { GroupCoordinatorClient } from './group-coordinator-client.ts';
 
 interface MembershipListener {
   onAssignment(assignment: Assignment): void;
@@ -68,7 +68,7 @@ export class GroupMembership {
   readonly member: string;
   readonly #context: ClientContext;
   readonly #settings: ConsumerSettings;
-  readonly #coordinator: CoordinatorClient;
+  readonly #coordinator: GroupCoordinatorClient;
   readonly #listener: MembershipListener;
   readonly #signal: AbortSignal;
   #generation = 0;
@@ -93,7 +93,7 @@ export class GroupMembership {
   constructor(
     context: ClientContext,
     settings: ConsumerSettings,
-    coordinator: CoordinatorClient,
+    coordinator: GroupCoordinatorClient,
     { listener, signal }: { listener: MembershipListener; signal: AbortSignal },
   ) {
     this.#context = context;

@@ -13,8 +13,8 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
 import type { EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
-import { type CoordinatorClient, fetchCommittedOffsets } from './coordinator-client.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
+import { fetchCommittedOffsets, type GroupCoordinatorClient } from './group-coordinator-client.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 
 interface PendingCommit {
@@ -38,7 +38,7 @@ interface MemberIdentity {
 const commitTimeoutMs = 30_000;
 
 export class OffsetCommitter {
-  readonly #coordinator: CoordinatorClient;
+  readonly #coordinator: GroupCoordinatorClient;
   readonly #identity: () => MemberIdentity;
   /** Keyed by seek ID, so that commits from before and after a seek stay separate and in order. */
   #pending = new Map<symbol, PendingCommit>();
@@ -49,7 +49,7 @@ export class OffsetCommitter {
   #isRunning = false;
   #currentRequest: Promise<void> = Promise.resolve();
 
-  constructor(coordinator: CoordinatorClient, identity: () => MemberIdentity) {
+  constructor(coordinator: GroupCoordinatorClient, identity: () => MemberIdentity) {
     this.#coordinator = coordinator;
     this.#identity = identity;
   }

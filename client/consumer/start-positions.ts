@@ -15,7 +15,7 @@ import type { EpochStart } from '../reader/core/read-epochs.ts';
 import { resolveStart, toReadPosition } from '../reader/offset-resolver.ts';
 import type { ReadPosition } from '../reader/partition-cursor.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
-import { type CoordinatorClient, fetchCommittedOffsets } from './coordinator-client.ts';
+import { fetchCommittedOffsets, type GroupCoordinatorClient } from './group-coordinator-client.ts';
 import {
   type OffsetCommitter,
   parseEpochStart,
@@ -35,7 +35,7 @@ export interface AssignedPartition {
 export interface OpenOptions {
   readonly context: ClientContext;
   readonly settings: ConsumerSettings;
-  readonly coordinator: CoordinatorClient;
+  readonly coordinator: GroupCoordinatorClient;
   readonly committer: OffsetCommitter;
   readonly signal: AbortSignal;
   readonly generation: () => number;

@@ -31,8 +31,14 @@ export const internalPrefix = '__';
 
 /** The internal topic that stores consumer group state. */
 export const groupsTopic = '__groups';
+/** The internal topic that stores the state of transactions. */
+export const transactionsTopic = '__transactions';
+/** The internal topic that stores the holders and waiters of locks. */
+export const locksTopic = '__locks';
+/** The internal topic that stores the delivery state of queues. */
+export const queuesTopic = '__queues';
 
 /** Whether brokers create this topic for internal use. */
 export function isSystemTopic(name: string): boolean {
-  return name === groupsTopic;
+  return [groupsTopic, transactionsTopic, locksTopic, queuesTopic].includes(name);
 }

@@ -188,10 +188,13 @@ export const errorTable = {
     'The group has advanced to a newer generation.',
   ),
   GROUP_NOT_EMPTY: permanent('FAILED_PRECONDITION', 'The group still has members.'),
-  NOT_COORDINATOR: transient('FAILED_PRECONDITION', 'This broker does not coordinate the group.'),
+  NOT_COORDINATOR: transient(
+    'FAILED_PRECONDITION',
+    'This broker does not coordinate the group, transaction or lock.',
+  ),
   COORDINATOR_LOADING: transient(
     'UNAVAILABLE',
-    'The coordinator is still loading the group log, or is waiting for another instance of the same static member.',
+    'The coordinator is still loading its log, or is waiting for another instance of the same static member.',
   ),
   // Controllers and membership
   NOT_CONTROLLER: transient('UNAVAILABLE', 'This controller is not the active one.'),

@@ -103,6 +103,8 @@ export const limits = {
   maxUndecodedBytes: 64 * MiB,
   /** Plain records per fetch response. The client continues from the next offset. */
   maxPlainFetchRecords: 10_000,
+  /** Memory of the writes that wait for verification on a node. Further ones fail with OVERLOADED. */
+  maxUnverifiedWriteBytes: 128 * MiB,
 
   // Peer links
 

@@ -10,16 +10,24 @@ import { type Acks, type Client, connect } from '../../client/index.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { replicationFactor, waitUntilHealthy } from './faults/fault.ts';
 import { auditFiles, listAssignments, readAllReplicas } from './final-checks.ts';
-import type { Anomaly, AnomalyName } from './history/checker.ts';
-import { checkHistory, type HistoryReport, inconclusiveReason } from './history/checker.ts';
+import {
+  type Anomaly,
+  type AnomalyName,
+  checkHistory,
+  type HistoryReport,
+  inconclusiveReason,
+} from './history/checker.ts';
 import type { Operation } from './history/operation.ts';
 import { heal, type InjectionReport, injectFaults } from './injector.ts';
 import { ChaosProducer, ChaosReader } from './workload.ts';
+import { startWorkloads } from './workloads/catalog.ts';
 
 export interface ChaosOptions {
   readonly seed: string;
   readonly minutes: number;
   readonly log: (line: string) => void;
+  /** The names of the optional workloads to add. */
+  readonly workloads: readonly string[];
   /** Restricts the run to these faults. */
   readonly only?: readonly string[];
   /** If the run fails, the nodes' files and the history are copied to this directory. */
@@ -28,6 +36,8 @@ export interface ChaosOptions {
 
 export interface ChaosResult extends InjectionReport {
   readonly report: HistoryReport;
+  /** One line per optional workload. */
+  readonly summaries: readonly string[];
   /** Empty if the run passed. */
   readonly violations: readonly string[];
 }
@@ -59,6 +69,12 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     await waitUntilHealthy(client);
     const clients = await startClients(cluster, (operation) => history.push(operation));
     const random = new SeededRandom(options.seed);
+    const finishWorkloads = await startWorkloads(options.workloads, {
+      cluster,
+      client,
+      random,
+      log,
+    });
     const injected = await injectFaults({
       cluster,
       client,
@@ -75,7 +91,9 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     );
     await new Promise((resolve) => setTimeout(resolve, 1_000));
     await Promise.all(clients.producers.map((producer) => producer.stop()));
-    const assignments = await listAssignments(client);
+    const workloads = await finishWorkloads();
+    violations.push(...workloads.flatMap((workload) => workload.violations));
+    const assignments = await listAssignments(client, levels);
     violations.push(...(await readAllReplicas(client, assignments, history)));
     await Promise.all(clients.readers.map((reader) => reader.stop()));
     await client.close();
@@ -87,7 +105,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     if (inconclusive !== undefined) violations.push(`inconclusive run: ${inconclusive}`);
     if (violations.length > 0 && options.keep !== undefined)
       saveArtifacts(cluster, history, options.keep);
-    return { ...injected, report, violations: violations };
+    return { ...injected, report, violations, summaries: workloads.map(({ summary }) => summary) };
   } finally {
     await cluster.stop();
   }

@@ -15,10 +15,12 @@ export interface PartitionAssignment {
   readonly replicas: readonly number[];
 }
 
-export async function listAssignments(client: Client): Promise<PartitionAssignment[]> {
-  const topics = await client.admin.listTopics();
+export async function listAssignments(
+  client: Client,
+  topics: readonly string[],
+): Promise<PartitionAssignment[]> {
   const infos = await Promise.all(
-    topics.map(async ({ name }) => ({ topic: name, ...(await client.admin.describeTopic(name)) })),
+    topics.map(async (topic) => ({ topic, ...(await client.admin.describeTopic(topic)) })),
   );
   return infos.flatMap(({ topic, topicId, partitions }) =>
     partitions.map(({ partition, replicas }) => ({ topic, topicId, partition, replicas })),

@@ -2,6 +2,7 @@
 import { parseToolOptions } from '../support/tool-options.ts';
 import { type ChaosResult, runChaos } from './chaos-run.ts';
 import { faults as faultsByName } from './injector.ts';
+import { optionalWorkloads } from './workloads/catalog.ts';
 
 const usage = `Injects random faults into a four-node cluster under load, then checks the client history.
 
@@ -9,6 +10,7 @@ const usage = `Injects random faults into a four-node cluster under load, then c
   npm run chaos -- --minutes 10 --seed 1..3  one run per seed; stops at the first failure
 
   --only FAULT,...   ${Object.keys(faultsByName).join(', ')}
+  --workloads A,...  also run these workloads: ${Object.keys(optionalWorkloads).join(', ')}
   --keep DIR         on failure, save the nodes' data and logs and the client history
 
 Exits with 1 if a record was lost, duplicated, reordered or read without being sent, if corruption
@@ -19,6 +21,7 @@ const { values } = parseToolOptions(usage, {
     minutes: { type: 'string', default: '1' },
     seed: { type: 'string', default: '1' },
     only: { type: 'string' },
+    workloads: { type: 'string' },
     keep: { type: 'string' },
   },
 });
@@ -31,7 +34,10 @@ function parseSeeds(text: string): string[] {
   return Array.from({ length: Math.max(0, last - first + 1) }, (_, index) => String(first + index));
 }
 
-function formatReport(seed: string, { report, violations, counts, stats }: ChaosResult): string[] {
+function formatReport(
+  seed: string,
+  { report, violations, counts, stats, summaries }: ChaosResult,
+): string[] {
   const { ok, fail, info } = report.sends;
   const rate = ((100 * ok) / Math.max(1, ok + fail + info)).toFixed(1);
   const times = [...counts].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -39,6 +45,7 @@ function formatReport(seed: string, { report, violations, counts, stats }: Chaos
     `seed ${seed}: ${ok} acknowledged (${rate} %), ${fail} rejected, ${info} indeterminate; ${report.recordsRead} read`,
     `  ${[...counts.values()].reduce((sum, count) => sum + count, 0)} faults: ${times.map(([name, count]) => `${name} ${count}`).join(', ')}`,
     `  ${stats.kills} kills, ${stats.diskExits} exits on disk errors, ${stats.diskOperationsHit} disk operations delayed or failed, ${stats.filesCorrupted} files corrupted`,
+    ...summaries.map((summary) => `  ${summary}`),
     ...(violations.length === 0 ? ['  no lost, duplicated, reordered or phantom records'] : []),
     ...violations.slice(0, 20).map((violation) => `  ${violation}`),
     ...(violations.length > 20 ? [`  and ${violations.length - 20} more`] : []),
@@ -52,6 +59,10 @@ const only = values.only?.split(',');
 const unknownFault = only?.find((name) => !(name in faultsByName));
 if (unknownFault !== undefined)
   throw new Error(`--only: unknown fault "${unknownFault}"; see --help`);
+const workloads = values.workloads?.split(',') ?? [];
+const unknownWorkload = workloads.find((name) => !(name in optionalWorkloads));
+if (unknownWorkload !== undefined)
+  throw new Error(`--workloads: unknown workload "${unknownWorkload}"; see --help`);
 for (const seed of parseSeeds(values.seed)) {
   const startMs = performance.now();
   const log = (line: string): void => {
@@ -62,12 +73,14 @@ for (const seed of parseSeeds(values.seed)) {
     seed,
     minutes,
     log,
+    workloads,
     ...(only === undefined ? {} : { only }),
     ...(keep === undefined ? {} : { keep }),
   });
   process.stdout.write(`${formatReport(seed, result).join('\n')}\n`);
   if (result.violations.length === 0) continue;
   process.exitCode = 1;
-  process.stdout.write(`rerun: npm run chaos -- --minutes ${minutes} --seed ${seed}\n`);
+  const added = workloads.length > 0 ? ` --workloads ${values.workloads}` : '';
+  process.stdout.write(`rerun: npm run chaos -- --minutes ${minutes} --seed ${seed}${added}\n`);
   break;
 }

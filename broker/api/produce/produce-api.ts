@@ -1,7 +1,7 @@
 /**
  * The write path. Each partition of a request is validated, appended and acknowledged
- * independently, and the response is ready when the last one completes. Appends happen
- * synchronously, in the order in which requests arrive.
+ * independently, and the response is ready when the last one completes. A producer's batches are
+ * appended in arrival order: synchronously, unless one has to wait at the `AppendGate`.
  *
  * A write that awaits acknowledgement must not retain its request, whose decoded records can be
  * many times larger than their bytes. Closures created in one function share a V8 context, so
@@ -23,7 +23,6 @@ import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
-import type { ProducerVerdict } from '../../replication/core/inputs.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authorizer.ts';
 import type { Admission, PendingWrites } from '../admission.ts';
@@ -43,6 +42,12 @@ import {
   type RequestContext,
   type StreamSession,
 } from '../request.ts';
+import {
+  type AppendCandidate,
+  type AppendCheck,
+  AppendGate,
+  isAlreadyWritten,
+} from './append-gate.ts';
 import { type AwaitStoredRequest, type AwaitStoredResult, awaitStored } from './await-stored.ts';
 import type {
   PartitionWrite,
@@ -78,6 +83,13 @@ interface AppendPlan {
   readonly deadlineMs: number;
   readonly isOverloaded: boolean;
   readonly shouldCopy: boolean;
+  readonly payload: Buffer;
+  readonly complete: CompleteWrite;
+}
+
+interface PlannedAppend extends AppendCandidate {
+  /** The write's position in its request. */
+  readonly index: number;
   readonly complete: CompleteWrite;
 }
 
@@ -89,6 +101,7 @@ const maxProducerEpoch = 32_767;
 
 export class ProduceApi {
   readonly #options: ProduceApiOptions;
+  readonly #gate: AppendGate<PlannedAppend>;
   /**
    * A batch is appended as a view that retains its whole request, but the tail cache counts only
    * the batch. After a request that was mostly padding, rejections or duplicates, later batches are
@@ -101,6 +114,12 @@ export class ProduceApi {
 
   constructor(options: ProduceApiOptions) {
     this.#options = options;
+    this.#gate = new AppendGate(options.clock, (append, failure) => this.#finish(append, failure));
+  }
+
+  /** Adds a check that every new batch must pass on the leader. */
+  addCheck(check: AppendCheck): void {
+    this.#gate.addCheck(check);
   }
 
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
@@ -181,6 +200,7 @@ export class ProduceApi {
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
       shouldCopy: this.#retention.shouldCopy,
+      payload: request.payload,
       complete,
     };
     let appendedBytes = 0;
@@ -227,9 +247,7 @@ export class ProduceApi {
     };
   }
 
-  /**
-   * Validates one write and passes it to the replica. Returns the payload bytes that the log kept.
-   */
+  /** Validates one write and submits it. Returns the payload bytes that the log has kept so far. */
   #append(
     plan: AppendPlan,
     hosted: HostedPartition,
@@ -250,12 +268,39 @@ export class ProduceApi {
     if (plan.isOverloaded) return overloaded(replica, header);
 
     const endBefore = replica.logEndOffset;
-    const options = { acks: plan.acks, deadlineMs: plan.deadlineMs, expectedOffset };
-    replica.produce(batch, header, options, this.#ackCallback(hosted, write, index, plan.complete));
+    const { acks, deadlineMs, payload, complete } = plan;
+    this.#gate.submit({
+      hosted,
+      write,
+      batch,
+      header,
+      payload,
+      acks,
+      deadlineMs,
+      expectedOffset,
+      index,
+      complete,
+    });
+    return replica.logEndOffset > endBefore && Buffer.isBuffer(data) ? batch.length : 0;
+  }
+
+  /** Passes a batch that has left the gate to its replica, or reports why it was rejected. */
+  #finish(append: PlannedAppend, rejection: Failure | undefined): void {
+    const { hosted, write, batch, header, index, complete } = append;
+    const { replica, topic } = hosted;
+    // The epoch may have changed while the batch waited.
+    const failure = rejection ?? this.#checkLeaderEpoch(write, replica.leaderEpoch);
+    if (failure !== undefined)
+      return complete(index, { topicId: topic.topicId, partition: write.partition, failure });
+    const endBefore = replica.logEndOffset;
+    replica.produce(batch, header, append, this.#ackCallback(hosted, write, index, complete));
     // The result cannot tell whether the log grew: a duplicate can time out just like a new batch.
-    if (replica.logEndOffset <= endBefore) return 0;
-    admission.traffic.recordProduce(topic.topicId, batch.length, header.recordCount);
-    return Buffer.isBuffer(data) ? batch.length : 0;
+    if (replica.logEndOffset > endBefore)
+      this.#options.admission.traffic.recordProduce(
+        topic.topicId,
+        batch.length,
+        header.recordCount,
+      );
   }
 
   #checkLeaderEpoch(write: PartitionWrite, current: LeaderEpoch | undefined): Failure | undefined {
@@ -346,10 +391,4 @@ function overloaded(replica: Partition, header: BatchHeader): Failure {
     message: 'too many writes on this connection are waiting for acknowledgement',
     outcome,
   });
-}
-
-/** DUPLICATE_SEQUENCE means that the batch was written, but its offset is no longer remembered. */
-function isAlreadyWritten(verdict: ProducerVerdict | undefined): boolean {
-  if (verdict?.kind === 'rejected') return verdict.code === 'DUPLICATE_SEQUENCE';
-  return verdict?.kind === 'duplicate';
 }

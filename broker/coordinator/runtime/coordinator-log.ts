@@ -12,6 +12,8 @@ import type { Partition } from '../../replication/partition.ts';
 
 /** One partition of an internal topic during one leader epoch: replayed once, then appended to. */
 export interface CoordinatorLog {
+  /** The leader epoch, which is higher than that of every earlier coordinator of the partition. */
+  readonly epoch: LeaderEpoch;
   /** False once the leader epoch has ended. */
   readonly isLeader: boolean;
   /** False if another broker may have become the leader without this one knowing (rule 6.7). */
@@ -43,17 +45,17 @@ const probeBytes = 64 * 1024;
 
 export class PartitionCoordinatorLog implements CoordinatorLog {
   readonly #replica: Partition;
-  readonly #epoch: LeaderEpoch;
+  readonly epoch: LeaderEpoch;
   readonly #clock: Clock;
 
   constructor(replica: Partition, epoch: LeaderEpoch, clock: Clock) {
     this.#replica = replica;
-    this.#epoch = epoch;
+    this.epoch = epoch;
     this.#clock = clock;
   }
 
   get isLeader(): boolean {
-    return this.#replica.leadership?.epoch === this.#epoch;
+    return this.#replica.leadership?.epoch === this.epoch;
   }
 
   get isLeaseHeld(): boolean {

@@ -103,6 +103,15 @@ export abstract class CoordinatorShard<State, Change> {
     });
   }
 
+  /**
+   * Resolves once everything decided so far is committed and this broker is proven to have been the
+   * coordinator at the time of the call. Unlike `readCommitted`, it does not rely on the lease.
+   */
+  protected proveLeadership(): Promise<void> {
+    this.writer.checkWritable();
+    return this.writeAndWait(this.writer.hasQueuedRecords ? [] : [this.#machine.noOp]);
+  }
+
   /** Runs `select` on the current state, and returns its result once that state is committed. */
   protected async readCommitted<Result>(select: (state: State) => Result): Promise<Result> {
     this.checkReady();

@@ -75,6 +75,11 @@ export class ShardWriter<Change> {
     return this.#pendingBytes > this.#busyBytes;
   }
 
+  /** Whether a batch is about to be appended. Its commit proves leadership as a no-op would. */
+  get hasQueuedRecords(): boolean {
+    return this.#queued.length > 0;
+  }
+
   /** Throws OVERLOADED while the backlog is too large to accept another request. */
   checkCapacity(): void {
     if (this.#pendingBytes <= maxPendingBytes && this.#stalledCount < maxStalledCallbacks) return;

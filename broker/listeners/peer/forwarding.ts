@@ -1,5 +1,5 @@
 /**
- * Both ends of the `forward` link stream, which carries client requests to a partition's leader in
+ * Both ends of forwarding, which carries client requests over a peer link to a partition's leader in
  * the public protobuf messages. The leader trusts the sender's authorization, just as it trusts
  * peers to replicate. Credentials are not forwarded.
  */
@@ -7,27 +7,15 @@
 import type { Failure as WireFailure } from '../../../proto/generated/highwater/v1/common.ts';
 import * as fetchWire from '../../../proto/generated/highwater/v1/fetch.ts';
 import * as produceWire from '../../../proto/generated/highwater/v1/produce.ts';
-import type { ControlMethod } from '../../../proto/link/control-methods.ts';
-import { maxSmallMessageBytes } from '../../../proto/link/request-envelope.ts';
-import {
-  acceptRequests,
-  type LinkCallHandler,
-  type LinkMessage,
-  type LinkRequests,
-  type LinkRequestsOptions,
-  type OutgoingLinkMessage,
-  openRequests,
-} from '../../../proto/link/requests.ts';
 import {
   HighwaterError,
   isErrorCode,
   isUnknownTopicOrPartition,
 } from '../../../proto/model/errors.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import type { LinkEndpoint, PeerAddress } from '../../../proto/runtime/link.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import type { RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { forwardingBroker, reserveShare } from '../../api/admission.ts';
@@ -42,13 +30,15 @@ import {
   type RequestContext,
   responseDeadline,
 } from '../../api/request.ts';
+import {
+  type BrokerCaller,
+  BrokerCalls,
+  type BrokerMethod,
+  BrokerStreams,
+  type BrokerStreamsOptions,
+} from '../../cluster/broker-calls.ts';
 import { fetchHandler } from '../grpc/fetch-service.ts';
 import { produceHandler } from '../grpc/produce-service.ts';
-
-interface ForwardingOptions extends LinkRequestsOptions {
-  readonly endpoint: LinkEndpoint;
-  addressOf(node: NodeId): PeerAddress | undefined;
-}
 
 const produceMethod = {
   number: 1,
@@ -67,43 +57,29 @@ const responseGraceMs = 5_000;
 const pendingPartitionBytes = 1024;
 
 /** Serves requests that other brokers forward to this one. */
-export function serveForwarded(api: BrokerApi, options: ForwardingOptions): void {
-  const { endpoint, clock } = options;
-  const handler = <Request, Response>(
-    method: ControlMethod<Request, Response>,
-    handle: (context: RequestContext, request: Request) => Promise<Response>,
-  ): [number, LinkCallHandler] => {
-    const encode = (response: Response) => toLinkMessage(method.response.encode(response));
-    return [
-      method.number,
-      (call) => {
-        const context: RequestContext = {
-          principal: forwardingBroker,
-          connection: `node ${call.peer.nodeId}`,
-          deadlineMs: clock.now() + call.deadlineMs,
-          // Link calls cannot be cancelled. Each request has its own timeout.
-          signal: new AbortController().signal,
-          soon: (callback) => clock.soon(callback),
-        };
-        return handle(context, method.request.decode(messageBytes(call))).then(encode);
-      },
-    ];
-  };
-  const calls = new Map([
-    handler(produceMethod, produceHandler(api.produce)),
-    handler(fetchMethod, fetchHandler(api.fetch)),
-  ]);
-  acceptRequests(endpoint, 'forward', () => ({ calls }), options);
+export function serveForwarded(api: BrokerApi, calls: BrokerCalls, clock: Clock): void {
+  const contextOf = ({ nodeId, deadlineMs }: BrokerCaller): RequestContext => ({
+    principal: forwardingBroker,
+    connection: `node ${nodeId}`,
+    deadlineMs,
+    // Link calls cannot be cancelled. Each request has its own timeout.
+    signal: new AbortController().signal,
+    soon: (callback) => clock.soon(callback),
+  });
+  const [produce, fetch] = [produceHandler(api.produce), fetchHandler(api.fetch)];
+  calls.handle(produceMethod, (request, caller) => produce(contextOf(caller), request));
+  calls.handle(fetchMethod, (request, caller) => fetch(contextOf(caller), request));
 }
 
-/** Forwards requests over one stream per leader, which is opened on first use. */
+/** Forwards requests on streams of its own, so that clients cannot crowd out the brokers' calls. */
 export class LeaderClient implements LeaderGateway {
-  readonly #options: ForwardingOptions;
-  readonly #streams = new Map<string, LinkRequests>();
+  readonly #clock: Clock;
+  readonly #streams: BrokerStreams;
   readonly #inFlight = new MemoryBudget(limits.maxLeaderForwardBytes);
 
-  constructor(options: ForwardingOptions) {
-    this.#options = options;
+  constructor(options: BrokerStreamsOptions) {
+    this.#clock = options.clock;
+    this.#streams = new BrokerStreams(options);
   }
 
   produce(
@@ -154,18 +130,17 @@ export class LeaderClient implements LeaderGateway {
   /** Not an async function, whose suspended frame would retain the decoded request. */
   #call<Request extends PerPartition, Response extends PerPartition>(
     { leader, context, waitMs }: { leader: NodeId; context: RequestContext; waitMs: number },
-    method: ControlMethod<Request, Response>,
+    method: BrokerMethod<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    const { clock } = this.#options;
+    const clock = this.#clock;
     const parts = method.request.encode(request);
-    const bytes = totalLength(parts);
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     if (bytes > limits.maxBatchBytes)
       throw new HighwaterError(
         'MESSAGE_TOO_LARGE',
         `the request has ${bytes} bytes, but at most ${limits.maxBatchBytes} can be forwarded; split it or send it to the leader`,
       );
-    const stream = this.#streamTo(leader);
     const count = request.partitions.length;
     const timeoutMs = Math.min(
       waitMs + responseGraceMs,
@@ -177,27 +152,10 @@ export class LeaderClient implements LeaderGateway {
       bytes + count * pendingPartitionBytes,
       'being forwarded',
     );
-    return stream
-      .call(method.number, toLinkMessage(parts), timeoutMs)
+    return this.#streams
+      .call(leader, method.number, parts, timeoutMs)
       .then((reply) => decodeReply(method.response, reply, count))
       .finally(() => account.close());
-  }
-
-  #streamTo(leader: NodeId): LinkRequests {
-    const to = this.#options.addressOf(leader);
-    if (to === undefined)
-      throw new HighwaterError('LEADER_NOT_AVAILABLE', 'the node is not registered');
-    const key = `${leader}@${formatHostPort(to)}`;
-    const stream =
-      this.#streams.get(key) ??
-      openRequests(
-        this.#options.endpoint,
-        { to, kind: 'forward' },
-        { onClose: () => void this.#streams.delete(key) },
-        this.#options,
-      );
-    this.#streams.set(key, stream);
-    return stream;
   }
 }
 
@@ -205,30 +163,15 @@ interface PerPartition {
   readonly partitions: readonly unknown[];
 }
 
-function totalLength(parts: readonly Uint8Array[]): number {
-  return parts.reduce((sum, part) => sum + part.length, 0);
-}
-
-/** Small messages such as receipts go in the frame header, which a congested link still accepts. */
-function toLinkMessage(parts: readonly Uint8Array[]): OutgoingLinkMessage {
-  return totalLength(parts) <= maxSmallMessageBytes
-    ? { header: Buffer.concat(parts) }
-    : { header: new Uint8Array(), payload: parts };
-}
-
-function messageBytes({ header, payload }: LinkMessage): Buffer {
-  return payload.length > 0 ? payload : header;
-}
-
 /** The leader has handled the request, so an unusable reply must not be reported as `not-written`. */
 function decodeReply<Response extends PerPartition>(
   codec: RpcCodec<Response>,
-  reply: LinkMessage,
+  reply: Buffer,
   count: number,
 ): Response {
   let cause: unknown;
   try {
-    const response = codec.decode(messageBytes(reply));
+    const response = codec.decode(reply);
     if (response.partitions.length === count) return response;
   } catch (caught) {
     cause = caught;

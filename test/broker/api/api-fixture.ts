@@ -9,6 +9,7 @@ import {
   hostedPartitions,
 } from '../../../broker/api/hosted-partitions.ts';
 import type { MetadataSource } from '../../../broker/api/metadata-source.ts';
+import { BrokerCalls } from '../../../broker/cluster/broker-calls.ts';
 import { ControllerClient } from '../../../broker/cluster/controller-client.ts';
 import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
 import { registerGrpcServices } from '../../../broker/listeners/grpc/grpc-listener.ts';
@@ -20,6 +21,7 @@ import { RecentImages } from '../../../proto/metadata/recent-images.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { type Revision, type Term, term } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
 import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
@@ -45,6 +47,15 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
     storage: () => undefined,
     settings: [],
     leaders: undefined as never,
+    calls: new BrokerCalls({
+      nodeId: nodeId(1),
+      clock,
+      logger: silentLogger,
+      random: new SeededRandom(1),
+      metadata: overrides.metadata ?? new FakeMetadata(),
+      endpoint: undefined as never,
+      addressOf: () => undefined,
+    }),
     ...overrides,
     controller: overrides.controller as ControllerGateway,
   });

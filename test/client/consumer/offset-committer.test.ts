@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
-import type { CoordinatorClient } from '../../../client/consumer/coordinator-client.ts';
+import type { GroupCoordinatorClient } from '../../../client/consumer/group-coordinator-client.ts';
 import { OffsetCommitter } from '../../../client/consumer/offset-committer.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { CommitOffsetsRequest } from '../../../proto/generated/highwater/v1/group.ts';
@@ -160,7 +160,7 @@ describe('OffsetCommitter', () => {
         requests++;
         return offsets.map(() => undefined);
       },
-    } as unknown as CoordinatorClient;
+    } as unknown as GroupCoordinatorClient;
     const identity = { group: 'billing', member: 'm', generation: 1 };
     const committer = new OffsetCommitter(coordinator, () => identity);
     const start = { offset: offset(0), epoch: undefined };

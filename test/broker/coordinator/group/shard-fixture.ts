@@ -15,6 +15,7 @@ type Done = (failure: ErrorCode | undefined) => void;
 
 /** Pass `batches` to another log to simulate a failover. */
 class FakeLog implements CoordinatorLog {
+  readonly epoch = leaderEpoch(1);
   readonly isLeader = true;
   isLeaseHeld = true;
   isWritable = true;

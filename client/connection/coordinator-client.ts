@@ -1,20 +1,20 @@
 /**
- * Finds a group's coordinator and sends requests to it, rediscovering it after failures. Requests
- * share one channel with the member's stream.
+ * Finds the coordinator of a group, transactional ID or lock and sends requests to it,
+ * rediscovering it after failures. Requests and streams share one channel.
  */
-import {
-  type CommitOffsetsRequest,
-  groupService,
-  type OffsetCommit,
-} from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type BackoffPolicy, backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { ClientContext } from '../client-context.ts';
-import { failureToError, finalError, moreInformativeError } from '../errors.ts';
+import { finalError, moreInformativeError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 import { sleep } from '../waiting.ts';
+
+/** Asks any broker for the coordinator's address. */
+export type FindCoordinator = (options: {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}) => Promise<{ readonly host: string; readonly port: number }>;
 
 const findTimeoutMs = 10_000;
 const attemptTimeoutMs = 10_000;
@@ -30,15 +30,15 @@ const busyCodes: ReadonlySet<string> = new Set([
 
 export class CoordinatorClient {
   readonly #context: ClientContext;
-  readonly #group: string;
+  readonly #findCoordinator: FindCoordinator;
   readonly #signal: AbortSignal;
   #channel: RpcChannel | undefined;
   #finding: Promise<RpcChannel> | undefined;
 
   /** The signal ends every wait. */
-  constructor(context: ClientContext, group: string, signal: AbortSignal) {
+  constructor(context: ClientContext, find: FindCoordinator, signal: AbortSignal) {
     this.#context = context;
-    this.#group = group;
+    this.#findCoordinator = find;
     this.#signal = signal;
   }
 
@@ -67,26 +67,7 @@ export class CoordinatorClient {
     request: Request,
     timeoutMs: number,
   ): Promise<Response> {
-    return (await this.#callWithRetries(method, request, timeoutMs, 0)).response;
-  }
-
-  /**
-   * Returns the error, if any, for each offset. An error is `maybe-written` if an earlier attempt
-   * lost its response.
-   */
-  async commit(
-    request: CommitOffsetsRequest,
-    timeoutMs: number,
-  ): Promise<(HighwaterError | undefined)[]> {
-    const { response, mayHaveBeenApplied } = await this.#callWithRetries(
-      groupService.commitOffsets,
-      request,
-      timeoutMs,
-      request.offsets.length,
-    );
-    return response.results.map(
-      ({ failure }) => failure && finalError(mayHaveBeenApplied, failureToError(failure)),
-    );
+    return (await this.callWithRetries(method, request, timeoutMs, 0)).response;
   }
 
   close(): void {
@@ -98,7 +79,7 @@ export class CoordinatorClient {
    * Retries until a response or the deadline. A busy coordinator must decode each retry again, so
    * the backoff grows with the number of partitions in the request.
    */
-  async #callWithRetries<Request, Response>(
+  protected async callWithRetries<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     timeoutMs: number,
@@ -150,13 +131,8 @@ export class CoordinatorClient {
   }
 
   async #find(timeoutMs: number): Promise<RpcChannel> {
-    const { calls, channels } = this.#context;
-    const found = await calls.call(
-      groupService.findCoordinator,
-      { group: this.#group },
-      { timeoutMs, signal: this.#signal },
-    );
-    this.#channel = channels.openDedicated(addressOf(found), 'control');
+    const found = await this.#findCoordinator({ timeoutMs, signal: this.#signal });
+    this.#channel = this.#context.channels.openDedicated(addressOf(found), 'control');
     return this.#channel;
   }
 }
@@ -164,29 +140,4 @@ export class CoordinatorClient {
 function busyBackoff(partitions: number): BackoffPolicy {
   const ms = Math.min(partitions * busyDelay.msPerPartition, busyDelay.maxMs);
   return { ...backoff, maxMs: Math.max(backoff.maxMs, ms) };
-}
-
-const fetchOffsetsTimeoutMs = 30_000;
-
-/**
- * Fetches the group's committed offsets for the given partitions, or all of them for an empty list.
- */
-export async function fetchCommittedOffsets(
-  coordinator: CoordinatorClient,
-  identity: { readonly group: string; readonly generation: number },
-  wanted: readonly { readonly topicId: TopicId; readonly partition: number }[],
-): Promise<readonly OffsetCommit[]> {
-  const { group, generation } = identity;
-  const partitions = wanted.map(({ topicId, partition }) => ({
-    topicId,
-    topic: '',
-    partitions: [partitionNumber(partition)],
-    given: [],
-  }));
-  const { offsets } = await coordinator.call(
-    groupService.fetchOffsets,
-    { group, generation, partitions },
-    fetchOffsetsTimeoutMs,
-  );
-  return offsets;
 }

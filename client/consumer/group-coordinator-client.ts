@@ -1,0 +1,65 @@
+import {
+  type CommitOffsetsRequest,
+  groupService,
+  type OffsetCommit,
+} from '../../proto/generated/highwater/v1/group.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import type { ClientContext } from '../client-context.ts';
+import { CoordinatorClient } from '../connection/coordinator-client.ts';
+import { failureToError, finalError } from '../errors.ts';
+
+/** Sends requests to the coordinator of one consumer group. */
+export class GroupCoordinatorClient extends CoordinatorClient {
+  constructor(context: ClientContext, group: string, signal: AbortSignal) {
+    super(
+      context,
+      (options) => context.calls.call(groupService.findCoordinator, { group }, options),
+      signal,
+    );
+  }
+
+  /**
+   * Returns the error, if any, for each offset. An error is `maybe-written` if an earlier attempt
+   * lost its response.
+   */
+  async commit(
+    request: CommitOffsetsRequest,
+    timeoutMs: number,
+  ): Promise<(HighwaterError | undefined)[]> {
+    const { response, mayHaveBeenApplied } = await this.callWithRetries(
+      groupService.commitOffsets,
+      request,
+      timeoutMs,
+      request.offsets.length,
+    );
+    return response.results.map(
+      ({ failure }) => failure && finalError(mayHaveBeenApplied, failureToError(failure)),
+    );
+  }
+}
+
+const fetchOffsetsTimeoutMs = 30_000;
+
+/**
+ * Fetches the group's committed offsets for the given partitions, or all of them for an empty list.
+ */
+export async function fetchCommittedOffsets(
+  coordinator: CoordinatorClient,
+  identity: { readonly group: string; readonly generation: number },
+  wanted: readonly { readonly topicId: TopicId; readonly partition: number }[],
+): Promise<readonly OffsetCommit[]> {
+  const { group, generation } = identity;
+  const partitions = wanted.map(({ topicId, partition }) => ({
+    topicId,
+    topic: '',
+    partitions: [partitionNumber(partition)],
+    given: [],
+  }));
+  const { offsets } = await coordinator.call(
+    groupService.fetchOffsets,
+    { group, generation, partitions },
+    fetchOffsetsTimeoutMs,
+  );
+  return offsets;
+}
