@@ -1,4 +1,5 @@
 import type { NodeId } from '../../proto/model/ids.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
@@ -8,6 +9,7 @@ import { FetchApi } from './fetch/fetch-api.ts';
 import { LeadershipProver } from './fetch/leadership-prover.ts';
 import { OffsetsApi } from './fetch/offsets-api.ts';
 import { GroupApi } from './group/group-api.ts';
+import { MembershipApi } from './group/membership-api.ts';
 import type { HostedPartitions } from './hosted-partitions.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
@@ -23,6 +25,7 @@ export interface BrokerApi {
   readonly offsets: OffsetsApi;
   readonly metadata: MetadataApi;
   readonly groups: GroupApi;
+  readonly membership: MembershipApi;
   readonly admin: AdminApi;
 }
 
@@ -36,6 +39,7 @@ export interface BrokerApiOptions
   readonly leaders: LeaderGateway;
   readonly calls: BrokerCalls;
   readonly coordinator: GroupCoordinator;
+  readonly random: Random;
 }
 
 /**
@@ -54,6 +58,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     offsets: new OffsetsApi(dependencies),
     metadata: new MetadataApi(dependencies),
     groups: new GroupApi(dependencies),
+    membership: new MembershipApi(dependencies),
     admin: new AdminApi(dependencies),
   };
 }

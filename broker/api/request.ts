@@ -26,6 +26,11 @@ export interface RequestContext {
   readonly soon: (callback: () => void) => void;
 }
 
+/** The IP address that the client connects from. */
+export function remoteHostOf({ connection }: Pick<RequestContext, 'connection'>): string {
+  return connection.replace(/:\d+$/, '');
+}
+
 /** When to stop waiting, so that a specific error reaches the client before its own deadline. */
 export function responseDeadline(
   { deadlineMs }: Pick<RequestContext, 'deadlineMs'>,

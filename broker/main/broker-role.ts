@@ -166,6 +166,7 @@ export class BrokerRole {
       calls,
       traffic: this.traffic,
       ...coordinators,
+      random: machine.random,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       settings: this.#options.settings,

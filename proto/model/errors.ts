@@ -188,6 +188,48 @@ export const errorTable = {
     'The group has advanced to a newer generation.',
   ),
   GROUP_NOT_EMPTY: permanent('FAILED_PRECONDITION', 'The group still has members.'),
+  INCONSISTENT_GROUP_PROTOCOL: permanent(
+    'FAILED_PRECONDITION',
+    "The group's members use a different group protocol.",
+  ),
+  REBALANCE_IN_PROGRESS: permanent(
+    'ABORTED',
+    'The classic group is rebalancing; the member must rejoin.',
+  ),
+  MEMBER_ID_REQUIRED: permanent(
+    'FAILED_PRECONDITION',
+    'The classic member must join again with the ID that it was given.',
+  ),
+  FENCED_INSTANCE_ID: permanent(
+    'FAILED_PRECONDITION',
+    'Another member has taken over the instance ID.',
+  ),
+  UNRELEASED_INSTANCE_ID: permanent(
+    'FAILED_PRECONDITION',
+    'The member that has the instance ID has not left yet.',
+  ),
+  FENCED_MEMBER_EPOCH: permanent(
+    'FAILED_PRECONDITION',
+    'The member epoch is not current; the member must rejoin.',
+  ),
+  STALE_MEMBER_EPOCH: permanent(
+    'FAILED_PRECONDITION',
+    'The member epoch is not current; retry after the next heartbeat.',
+  ),
+  INVALID_SESSION_TIMEOUT: permanent(
+    'INVALID_ARGUMENT',
+    'The session timeout is outside the allowed range.',
+  ),
+  UNSUPPORTED_ASSIGNOR: permanent('INVALID_ARGUMENT', 'The server-side assignor is unknown.'),
+  INVALID_REGULAR_EXPRESSION: permanent(
+    'INVALID_ARGUMENT',
+    'The topic pattern is malformed or too complex.',
+  ),
+  GROUP_MAX_SIZE_REACHED: permanent('RESOURCE_EXHAUSTED', 'The group has reached a size limit.'),
+  GROUP_SUBSCRIBED_TO_TOPIC: permanent(
+    'FAILED_PRECONDITION',
+    'The offset cannot be deleted while the group subscribes to its topic.',
+  ),
   NOT_COORDINATOR: transient(
     'FAILED_PRECONDITION',
     'This broker does not coordinate the group, transaction or lock.',

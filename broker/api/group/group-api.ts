@@ -10,23 +10,19 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import {
   emptyGroup,
-  type GroupPhase,
   type GroupState,
-  groupPhase,
   type PartitionId,
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
 } from '../../coordinator/group/core/group-state.ts';
-import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import type { Admission } from '../admission.ts';
-import { checkClientName } from '../admission.ts';
+import { type Admission, checkClientName } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId, type PartitionRef } from '../hosted-partitions.ts';
@@ -36,17 +32,18 @@ import {
   createFailure,
   type Failure,
   type RequestContext,
+  remoteHostOf,
   type StreamSession,
 } from '../request.ts';
+import {
+  type GroupRoster,
+  type GroupSummary,
+  groupRoster,
+  summarizeGroup,
+} from './group-description.ts';
 import { measureGroupLag, type PartitionLag, snapshotPositions } from './group-lag.ts';
 import { type MemberRequest, type MemberResponse, MemberStream } from './member-stream.ts';
-import {
-  type AssignedPartitions,
-  groupKeysByTopic,
-  resolveTopicId,
-  type TopicPartitions,
-  toPartitionKeys,
-} from './topic-partitions.ts';
+import { resolveTopicId, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
 
 export interface GroupApiOptions {
   readonly admission: Admission;
@@ -72,6 +69,8 @@ export interface GroupOffset extends PartitionRef {
   readonly position?: OffsetAndEpoch | undefined;
   /** Free-form text, like Kafka's commit metadata. */
   readonly note: string;
+  /** In a commit, removes the committed offset instead of setting it to `position`. */
+  readonly isRemoval?: boolean | undefined;
 }
 
 export interface CommitResult extends PartitionId {
@@ -94,26 +93,17 @@ export interface GroupPageRequest {
 }
 
 export interface GroupList {
-  readonly groups: readonly { group: string; state: GroupPhase; members: number }[];
+  readonly groups: readonly GroupSummary[];
   readonly hasMore: boolean;
   /** The `__groups` partitions that other brokers coordinate. */
   readonly leftOut: readonly number[];
 }
 
-export interface GroupDescription extends Pick<GroupState, 'group' | 'generation' | 'assignor'> {
-  readonly state: GroupPhase;
-  readonly members: readonly MemberDescription[];
+export interface GroupDescription extends GroupRoster {
   readonly lags: readonly PartitionLag[];
 }
 
-interface MemberDescription extends Pick<JoinRequest, 'member' | 'instance' | 'clientHost'> {
-  readonly remoteHost: string;
-  /** The target assignment. It differs from `owned` during a rebalance. */
-  readonly assigned: readonly AssignedPartitions[];
-  readonly owned: readonly AssignedPartitions[];
-}
-
-const maxNoteLength = 4_096;
+export const maxNoteLength = 4_096;
 
 export class GroupApi {
   readonly #options: GroupApiOptions;
@@ -138,8 +128,11 @@ export class GroupApi {
     stream: ClientStream<MemberResponse>,
   ): StreamSession<MemberRequest> {
     const authorize = (group: string): void => this.#authorize(context, 'read', group);
-    const remoteHost = context.connection.replace(/:\d+$/, '');
-    return new MemberStream(stream, { ...this.#options, authorize, remoteHost });
+    return new MemberStream(stream, {
+      ...this.#options,
+      authorize,
+      remoteHost: remoteHostOf(context),
+    });
   }
 
   /** Resolves to one result per offset, in request order. */
@@ -151,9 +144,8 @@ export class GroupApi {
     this.#authorize(context, 'read', request.group);
     const isUnknown = (ref: PartitionRef): boolean =>
       lookupError(metadata.image, ref) !== undefined;
-    // The partition may have just been created. A member's commit is checked against its
-    // assignment.
-    if (request.member === '' && request.offsets.some(isUnknown)) {
+    // The partition may have just been created.
+    if (!isCheckedByAssignment(request) && request.offsets.some(isUnknown)) {
       await waitForLatestMetadata(this.#options, context);
       // A client that has given up may have committed a newer offset since.
       context.signal.throwIfAborted();
@@ -196,13 +188,23 @@ export class GroupApi {
     const { admission, coordinator } = this.#options;
     admission.authorize(context, 'describe', { kind: 'cluster' });
     const leftOut = coordinator.ledElsewhere();
-    const summarize = (state: GroupState) => ({
-      group: state.group,
-      state: groupPhase(state),
-      members: state.members.size,
-    });
-    const lists = await Promise.all(coordinator.shards().map((shard) => shard.readAll(summarize)));
+    const lists = await Promise.all(
+      coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
+    );
     return { ...groupPage(lists.flat(), page), leftOut };
+  }
+
+  /** Like `describe`, without the cost of measuring lag. */
+  async roster(context: RequestContext, group: string): Promise<GroupRoster> {
+    const { coordinator, metadata } = this.#options;
+    this.#authorize(context, 'describe', group);
+    const shard = coordinator.shardFor(group);
+    const roster = await shard.read(
+      group,
+      (state) => state && groupRoster(shard, state, metadata.image),
+    );
+    if (roster === undefined) throw unknownGroup(group);
+    return roster;
   }
 
   async describe(context: RequestContext, group: string): Promise<GroupDescription> {
@@ -214,7 +216,11 @@ export class GroupApi {
       const shard = coordinator.shardFor(group);
       const snapshot = await shard.read(
         group,
-        (state) => state && snapshotGroup(shard, state, metadata.image),
+        (state) =>
+          state && {
+            ...groupRoster(shard, state, metadata.image),
+            positions: snapshotPositions(state, metadata.image),
+          },
       );
       if (snapshot === undefined) throw unknownGroup(group);
       const { positions, ...description } = snapshot;
@@ -234,6 +240,25 @@ export class GroupApi {
     if (!existed) throw unknownGroup(group);
   }
 
+  /** Deletes offsets of topics that the group no longer consumes. Resolves to one code per partition. */
+  async deleteOffsets(
+    context: RequestContext,
+    group: string,
+    partitions: readonly PartitionRef[],
+  ): Promise<(ErrorCode | undefined)[]> {
+    const {
+      coordinator,
+      metadata: { image },
+    } = this.#options;
+    this.#authorize(context, 'delete', group);
+    const keys = partitions.map((ref) =>
+      partitionKey(resolveTopicId(image, ref) ?? noTopicId, ref.partition),
+    );
+    const errors = await coordinator.shardFor(group).deleteOffsets(group, keys);
+    if (errors === undefined) throw unknownGroup(group);
+    return partitions.map((ref, index) => lookupError(image, ref) ?? errors[index]);
+  }
+
   #authorize(context: RequestContext, operation: Operation, group: string): void {
     checkClientName('group name', group, 1);
     this.#options.admission.authorize(context, operation, { kind: 'group', name: group });
@@ -241,14 +266,16 @@ export class GroupApi {
 
   async #commit(request: CommitOffsetsRequest): Promise<CommitResult[]> {
     const { coordinator, metadata, clock } = this.#options;
-    const { group, member, generation, sequence } = request;
+    const { group } = request;
     const committedAtMs = Math.max(0, clock.wall());
     const results: CommitResult[] = [];
     const offsets = request.offsets.flatMap((entry, index) => {
-      const { partition, position } = entry;
+      const { partition, position, isRemoval } = entry;
       const topicId = resolveTopicId(metadata.image, entry);
       const code =
-        member === '' || topicId === undefined ? lookupError(metadata.image, entry) : undefined;
+        isCheckedByAssignment(request) && topicId !== undefined
+          ? undefined
+          : lookupError(metadata.image, entry);
       if (topicId === undefined || code !== undefined || position === undefined) {
         const message =
           'the commit has no position; expected the offset of the next record to process';
@@ -258,11 +285,16 @@ export class GroupApi {
         return [];
       }
       const key = partitionKey(topicId, partitionNumber(partition));
-      return { index, partition: key, ...position, note: truncateNote(entry.note), committedAtMs };
+      return {
+        index,
+        partition: key,
+        ...position,
+        note: truncateNote(entry.note),
+        committedAtMs,
+        isRemoval,
+      };
     });
-    const errors = await coordinator
-      .shardFor(group)
-      .commit(group, { member, generation, sequence, offsets });
+    const errors = await coordinator.shardFor(group).commit(group, { ...request, offsets });
     offsets.forEach(({ index, partition }, position) => {
       const code = errors[position];
       results[index] = { ...parsePartitionKey(partition), failure: code && createFailure(code) };
@@ -312,18 +344,12 @@ export function groupPage<Summary extends { readonly group: string }>(
   return { groups: hasMore ? groups.slice(0, maxGroups) : groups, hasMore };
 }
 
-function snapshotGroup(shard: GroupShard, state: GroupState, image: MetadataImage) {
-  const { group, generation, assignor } = state;
-  const members = Array.from(state.members.values(), (member) => ({
-    member: member.member,
-    instance: member.instance,
-    clientHost: member.clientHost,
-    remoteHost: shard.remoteHostOf(group, member.member),
-    assigned: groupKeysByTopic(image, member.target),
-    owned: groupKeysByTopic(image, member.held.keys()),
-  }));
-  const positions = snapshotPositions(state, image);
-  return { group, state: groupPhase(state), generation, assignor, members, positions };
+/**
+ * A native member can only commit partitions that it holds, so they need no lookup. Kafka's members,
+ * whose commits always state an instance ID (if only an empty one), can name any partition.
+ */
+function isCheckedByAssignment({ member, instance }: CommitOffsetsRequest): boolean {
+  return member !== '' && instance === undefined;
 }
 
 function lookupError(image: MetadataImage, ref: PartitionRef): ErrorCode | undefined {

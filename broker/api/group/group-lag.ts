@@ -1,7 +1,6 @@
 /** Measures consumer lag on the coordinator's own replicas, in records, bytes and time. */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import type { TopicId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -11,7 +10,7 @@ import {
   parsePartitionKey,
   partitionKey,
 } from '../../coordinator/group/core/group-state.ts';
-import { topicCatalog } from '../../coordinator/group/subscriptions.ts';
+import { classicPartitions, groupTopics } from '../../coordinator/group/subscriptions.ts';
 import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { readDeleteHorizon } from '../../storage/cleaner/batch-rewrite.ts';
@@ -36,22 +35,18 @@ interface GroupPosition extends Pick<PartitionLag, 'member' | 'committedOffset'>
 /** Captures the group's position in every partition of its subscribed or committed topics. */
 export function snapshotPositions(group: GroupState, image: MetadataImage): GroupPosition[] {
   const keys = new Set(group.offsets.keys());
-  const addTopic = (topicId: TopicId, partitions: number): void => {
-    for (let index = 0; index < partitions; index++) keys.add(partitionKey(topicId, index));
-  };
   // Partitions without a commit have lag too, even in an empty group.
-  for (const topicId of new Set(Array.from(keys, (key) => parsePartitionKey(key).topicId)))
-    addTopic(topicId, image.topics.get(topicId)?.partitions.size ?? 0);
-  // Equal subscriptions resolve to the same array, so the set visits each only once.
-  const catalog = topicCatalog(image);
-  const subscribed = Array.from(group.members.values(), ({ subscription }) =>
-    catalog.resolve(subscription),
-  );
-  for (const topics of new Set(subscribed))
-    for (const { topicId, partitions } of topics) addTopic(topicId, partitions);
+  const topics = new Set(Array.from(keys, (key) => parsePartitionKey(key).topicId));
+  for (const topicId of groupTopics(group, image) ?? []) topics.add(topicId);
+  for (const topicId of topics) {
+    const partitions = image.topics.get(topicId)?.partitions.size ?? 0;
+    for (let index = 0; index < partitions; index++) keys.add(partitionKey(topicId, index));
+  }
   const owners = new Map<PartitionKey, string>();
   for (const { member, held } of group.members.values())
     for (const key of held.keys()) owners.set(key, member);
+  for (const member of group.classicMembers.values())
+    for (const key of classicPartitions(group, member, image)) owners.set(key, member.member);
   return Array.from(keys, (key) => ({
     key,
     committedOffset: group.offsets.get(key)?.offset,

@@ -6,12 +6,15 @@ import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
 import type { CommitCallback } from '../runtime/shard-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
+import { ClassicGroups } from './classic-groups.ts';
 import {
   emptyGroup,
+  findStaticMember,
   type GroupRecord,
   type GroupState,
   type Groups,
   type Member,
+  type PartitionKey,
   replay,
 } from './core/group-state.ts';
 import {
@@ -20,22 +23,43 @@ import {
   decideOwned,
   decideRebalance,
   decideRemoval,
+  identify,
   type JoinRequest,
   memberReplaced,
   type OwnedReport,
   type Rejection,
+  toError,
+  unknownMember,
 } from './core/membership.ts';
 import {
   type Commit,
   decideCommit,
   decideDelete,
   decideExpiry,
+  decideOffsetDeletion,
   type ExpiryClock,
 } from './core/offsets.ts';
+import {
+  checkPoll,
+  decideProgress,
+  type Poll,
+  type PollStatus,
+  pollAsJoin,
+  pollEpochs,
+  pollStatus,
+} from './core/polling.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
 import { type MemberConnection, MemberSessions } from './member-sessions.ts';
 import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
-import { affectedByTopicChange, topicCatalog } from './subscriptions.ts';
+import { affectedByTopicChange, groupTopics, topicCatalog } from './subscriptions.ts';
+
+export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
+  /** Undefined if the member already has its assignment. */
+  readonly assigned: readonly PartitionKey[] | undefined;
+}
+
+/** Names a member by its ID, its instance ID, or both. */
+export type MemberRef = Pick<Member, 'member' | 'instance'>;
 
 export interface GroupShardOptions extends ShardOptions {
   readonly image: () => MetadataImage;
@@ -58,6 +82,8 @@ const eventMessages = {
   'member-joined': 'A member joined the consumer group.',
   'member-left': 'A member left the consumer group.',
   'member-expired': 'Removed members from the consumer group because their sessions timed out.',
+  'member-late':
+    'Removed members from the consumer group because they missed the rebalance timeout.',
   'rebalance-deferred': 'Deferred a rebalance because the coordinator has a write backlog.',
   'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
   'group-deleted': 'Deleted the consumer group.',
@@ -68,14 +94,27 @@ const patternSliceMs = 5;
 
 /** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
 export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
+  readonly classic: ClassicGroups;
   readonly #options: GroupShardOptions;
   readonly #sessions = new MemberSessions();
   /** Not persisted, because a new coordinator rebalances every group. */
   readonly #pendingRebalances = new Set<string>();
+  /** The versions of polling members whose assignment has been sent. */
+  readonly #delivered = new WeakSet<Member>();
 
   constructor(options: GroupShardOptions) {
     super(groupStateMachine, options);
     this.#options = options;
+    this.classic = new ClassicGroups({
+      groups: this.state,
+      clock: options.clock,
+      writer: this.writer,
+      open: (group) => this.#open(group),
+      checkGroupLimit: (group) => this.#checkGroupLimit(group),
+      write: (records, done) => this.write(records, done),
+      committed: () => this.writeAndWait([]),
+      log: (event, state, members) => this.#log(event, state, members),
+    });
   }
 
   /** Adds or reconnects a member. Its assignments are sent to `connection`. Throws if rejected. */
@@ -131,6 +170,49 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.#removeMembers(state, [member], (error) => connection?.end(error));
   }
 
+  /** Handles a KIP-848 heartbeat, which may join, resubscribe, release partitions or leave. */
+  async poll(group: string, poll: Poll): Promise<PollResult> {
+    const state = this.#open(group);
+    const isLeaving =
+      poll.epoch === pollEpochs.leave ||
+      (poll.epoch === pollEpochs.away && state.members.get(poll.member)?.instance === '');
+    const rejection =
+      checkPoll(state, poll, this.#catalog()) ??
+      (isLeaving ? undefined : this.#updatePollingMember(state, poll));
+    if (rejection !== undefined) throw await this.readCommitted(() => toError(rejection));
+    if (isLeaving) await this.removeMembers(group, [poll]);
+    const result = this.#pollResult(group, poll);
+    await this.writeAndWait([]);
+    return result;
+  }
+
+  /** Removes members of any protocol. Resolves to one error code per member, undefined on success. */
+  async removeMembers(
+    group: string,
+    refs: readonly MemberRef[],
+  ): Promise<(ErrorCode | undefined)[]> {
+    const state = this.#open(group);
+    this.writer.checkWritable();
+    const all: ReadonlyMap<string, MemberRef> = state.classic
+      ? state.classicMembers
+      : state.members;
+    const found = refs.map((ref) =>
+      ref.member === ''
+        ? (findStaticMember(all, ref.instance) ?? unknownMember)
+        : identify(all, ref),
+    );
+    const members = found.flatMap((entry) => ('code' in entry ? [] : entry.member));
+    if (state.classic !== undefined) this.classic.remove(group, members, 'member-left');
+    else if (members.length > 0) {
+      this.#log('member-left', state, members);
+      for (const member of members)
+        this.#sessions.remove(group, member)?.end(toError(unknownMember));
+      this.#removeMembers(state, members);
+    }
+    await this.writeAndWait([]);
+    return found.map((entry) => ('code' in entry ? entry.code : undefined));
+  }
+
   disconnected(group: string, member: string, connection: MemberConnection): void {
     this.#sessions.disconnect(group, member, connection, this.#options.clock.now());
   }
@@ -147,8 +229,27 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.writer.checkWritable();
     const decision = decideCommit(this.state.get(group) ?? emptyGroup(group), commit);
     if (decision.records.length > 0) this.#checkGroupLimit(group);
+    if (decision.records.length > 0) this.classic.touch(group, commit.member);
     await this.writeAndWait(decision.records);
     return decision.errors;
+  }
+
+  /** Deletes offsets. Resolves to one error code per partition, or undefined if there is no such group. */
+  async deleteOffsets(
+    group: string,
+    partitions: readonly PartitionKey[],
+  ): Promise<readonly (ErrorCode | undefined)[] | undefined> {
+    const state = this.#open(group);
+    if (!this.state.has(group)) return this.readCommitted(() => undefined);
+    const topics = groupTopics(state, this.#options.image());
+    if (topics === undefined) {
+      const message = `the subscriptions of group "${group}" are opaque; stop its members before deleting offsets`;
+      throw await this.readCommitted(() => new HighwaterError('GROUP_NOT_EMPTY', message));
+    }
+    this.writer.checkWritable();
+    const { records, errors } = decideOffsetDeletion(state, partitions, topics);
+    await this.writeAndWait(records);
+    return errors;
   }
 
   /** Runs `select` on a group now, and returns its result once that state is committed. */
@@ -194,6 +295,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       this.#removeMembers(state, members);
     }
     this.#runPendingRebalances();
+    this.classic.tick();
   }
 
   expireOffsets(times: ExpiryClock): void {
@@ -237,11 +339,55 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const nowMs = this.#options.clock.now();
     for (const { group, members } of this.state.values())
       for (const member of members.keys()) this.#sessions.expect(group, member, nowMs);
+    this.classic.onLoaded();
     this.topicsChanged();
   }
 
   protected onClosed(error: HighwaterError): void {
     this.#sessions.close(error);
+    this.classic.close(error);
+  }
+
+  #open(group: string): GroupState {
+    this.checkReady();
+    return this.state.get(group) ?? emptyGroup(group);
+  }
+
+  #updatePollingMember(state: GroupState, poll: Poll): Rejection | undefined {
+    const { group } = state;
+    const nowMs = this.#options.clock.now();
+    this.#sessions.touch(group, poll.member, nowMs);
+    const request = pollAsJoin(state, poll);
+    const deferRebalance = this.#shouldDeferRebalance(group);
+    const join = request && decideJoin(state, request, this.#catalog(), { deferRebalance });
+    if (join?.kind === 'rejected') return join;
+    if (join !== undefined && join.records.length > 0) {
+      this.#checkGroupLimit(group);
+      this.writer.checkWritable();
+      if (!state.members.has(poll.member)) this.#log('member-joined', state, [poll.member]);
+      if (deferRebalance) this.#deferRebalance(state);
+      this.#sessions.expect(group, poll.member, nowMs);
+      this.#apply(group, join.records);
+    }
+    const { records } = decideProgress(this.state.get(group) ?? state, poll);
+    if (records.length > 0) this.writer.checkWritable();
+    this.#apply(group, records);
+    return undefined;
+  }
+
+  #pollResult(group: string, poll: Poll): PollResult {
+    const member = this.state.get(group)?.members.get(poll.member);
+    const left = { epoch: poll.epoch, intervalMs: 0, assigned: undefined };
+    if (member?.polling === undefined) return left;
+    const { epoch, intervalMs, assigned, releaseWithinMs } = pollStatus(member, member.polling);
+    const deadlineMs =
+      releaseWithinMs === undefined ? undefined : this.#options.clock.now() + releaseWithinMs;
+    this.#sessions.awaitRelease(group, poll.member, deadlineMs);
+    if (poll.epoch < pollEpochs.join) return left;
+    // A client that has lost a response lists its partitions in its next heartbeat.
+    const isKnown = this.#delivered.has(member) && poll.epoch === epoch && poll.owned === undefined;
+    this.#delivered.add(member);
+    return { epoch, intervalMs, assigned: isKnown ? undefined : assigned };
   }
 
   /** A rebalance may rewrite every member, so a burst of joins and leaves shares one. */
@@ -331,8 +477,4 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   ): void {
     this.#options.logger.info(event, eventMessages[event], { group, members, generation });
   }
-}
-
-function toError({ code, message, facts = {} }: Rejection): HighwaterError {
-  return new HighwaterError(code, message, { facts });
 }

@@ -47,7 +47,7 @@ export class MemberSessions {
       );
   }
 
-  /** Starts a full session for a member that was loaded from the log. */
+  /** Starts a session for a member without a stream: a Kafka member, or one loaded from the log. */
   expect(group: string, member: string, nowMs: number): void {
     this.#getOrCreate(group, member, nowMs);
   }
@@ -58,6 +58,14 @@ export class MemberSessions {
   touch(group: string, member: string, nowMs: number): void {
     const session = this.#groups.get(group)?.get(member);
     if (session !== undefined && session.lastSeenMs !== expiredMs) session.lastSeenMs = nowMs;
+  }
+
+  /** Sets the deadline for releasing revoked partitions, unless one is running. Undefined clears it. */
+  awaitRelease(group: string, member: string, deadlineMs: number | undefined): void {
+    const session = this.#groups.get(group)?.get(member);
+    if (session === undefined) return;
+    session.releaseByMs =
+      deadlineMs === undefined ? undefined : (session.releaseByMs ?? deadlineMs);
   }
 
   /**
@@ -150,4 +158,5 @@ export class MemberSessions {
 function extendSession(session: MemberSession, gapMs: number): void {
   session.lastSeenMs += gapMs;
   if (session.disconnectedMs !== undefined) session.disconnectedMs += gapMs;
+  if (session.releaseByMs !== undefined) session.releaseByMs += gapMs;
 }

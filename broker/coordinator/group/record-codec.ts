@@ -5,17 +5,21 @@
  * | key | value |
  * | --- | --- |
  * | `["g", group]` | head |
- * | `["m", group, member]` | member |
+ * | `["m", group, member]` | member, of any protocol |
  * | `["o", group, topic id, partition]` | committed offset |
  */
 import {
+  ClassicMemberState,
   GroupRecord as GroupRecordMessage,
   type PartitionKey as PartitionKeyMessage,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { isUuid, topicId } from '../../../proto/model/ids.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
 import {
+  type ClassicMember,
+  classicPhases,
   type GroupRecord,
   type Member,
   type Ownership,
@@ -29,8 +33,11 @@ const version = 1;
 export function encodeGroupRecord(record: GroupRecord): StoredRecord {
   switch (record.kind) {
     case 'head': {
-      const { generation, assignor } = record;
-      return encodeValue(['g', record.group], { kind: 'head', value: { generation, assignor } });
+      const { generation, assignor, classic } = record;
+      return encodeValue(['g', record.group], {
+        kind: 'head',
+        value: { generation, assignor, classic },
+      });
     }
     case 'head-removed':
       return encodeTombstone(['g', record.group]);
@@ -38,6 +45,11 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
       const value = memberMessage(record.member);
       return encodeValue(['m', record.group, record.member.member], { kind: 'member', value });
     }
+    case 'classic-member':
+      return encodeValue(['m', record.group, record.member.member], {
+        kind: 'classicMember',
+        value: record.member,
+      });
     case 'member-removed':
       return encodeTombstone(['m', record.group, record.member]);
     case 'offset': {
@@ -66,10 +78,15 @@ export function decodeGroupRecord(
   if (message.version !== version || body === undefined) return undefined;
   switch (body.kind) {
     case 'head': {
-      const { generation, assignor } = body.value;
+      const { generation, assignor, classic } = body.value;
       if (kind !== 'g' || !isAssignor(assignor)) return undefined;
-      return { kind: 'head', group, generation, assignor };
+      if (classic === undefined) return { kind: 'head', group, generation, assignor };
+      const phase = classicPhases.find((known) => known === classic.phase);
+      return phase && { kind: 'head', group, generation, assignor, classic: { ...classic, phase } };
     }
+    case 'classicMember':
+      if (kind !== 'm' || name === undefined) return undefined;
+      return { kind: 'classic-member', group, member: toClassicMember(name, body.value) };
     case 'member': {
       if (kind !== 'm' || name === undefined) return undefined;
       const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = body.value;
@@ -86,6 +103,7 @@ export function decodeGroupRecord(
           ),
         ),
         target: new Set(body.value.target.map(toPartitionKey)),
+        polling: body.value.polling,
       };
       return { kind: 'member', group, member };
     }
@@ -162,7 +180,17 @@ function memberMessage(member: Member) {
       ...(revoked === undefined ? {} : { revoked }),
     })),
     target: Array.from(member.target, parsePartitionKey),
+    polling: member.polling,
   };
+}
+
+/** Copies the opaque bytes, which would otherwise retain the whole buffer read from the log. */
+function toClassicMember(member: string, stored: ClassicMemberState): ClassicMember {
+  const protocols = stored.protocols.map(({ name, metadata }) => ({
+    name,
+    metadata: copyUnpooled(metadata),
+  }));
+  return { ...stored, member, protocols, assignment: copyUnpooled(stored.assignment) };
 }
 
 function toPartitionKey(id: PartitionKeyMessage): PartitionKey {

@@ -13,15 +13,26 @@ import {
 } from '../../../proto/metadata/image.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import type { AssignableTopic } from './core/assignors.ts';
-import type { GroupState, Subscription } from './core/group-state.ts';
+import { classicTopics } from './core/classic.ts';
+import { consumerProtocolType, decodeAssignment } from './core/consumer-protocol.ts';
+import {
+  type ClassicMember,
+  type GroupState,
+  type PartitionKey,
+  partitionKey,
+  type Subscription,
+} from './core/group-state.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
 
-const maxPatternLength = 255;
-/**
- * Counted repetition, flags and Unicode classes. They defeat the length limit: with them, a short
- * pattern can take 100 ms to compile or expand to 200,000 instructions.
- */
-const costlySyntax = /\{\d|\(\?(?!:)|\\[pP]/;
+const maxPatternLength = 1_000;
+/** Length alone is no limit: a short pattern with `{n}` can expand to 200,000 instructions. */
+const maxPatternCost = 1_000;
+/** Unicode classes and case-folded ranges beyond ASCII take milliseconds each to compile. */
+const unicodeSyntax = /\\[pP]|-(?:\\x\{|\\?\P{ASCII})/gu;
+const unicodeCost = 200;
+/** Quoted text, an escape, a character class, a repetition count, or any other character. */
+const patternToken =
+  /\\Q.*?(?:\\E|$)|\\[pPx]\{\^?\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]?|\{(\d+),?(\d*)\}|\(\?[a-zA-Z-]*\)|./gs;
 
 /**
  * Creates a catalog that resolves each distinct subscription once, however many members share it.
@@ -55,6 +66,37 @@ export function affectedByTopicChange(
       ({ subscription }) =>
         !areSameTopics(previous.resolve(subscription), current.resolve(subscription)),
     );
+}
+
+/** The topics that a group's members subscribe to. Undefined if a subscription is opaque. */
+export function groupTopics(group: GroupState, image: MetadataImage): Set<TopicId> | undefined {
+  const subscriptions = Array.from(group.members.values(), ({ subscription }) => subscription);
+  for (const member of group.classicMembers.values()) {
+    const topics =
+      group.classic?.protocolType === consumerProtocolType ? classicTopics(member) : undefined;
+    if (topics === undefined) return undefined;
+    subscriptions.push({ topics, pattern: '' });
+  }
+  // Equal subscriptions resolve to the same array, so the set visits each only once.
+  const resolved = new Set(subscriptions.map(topicCatalog(image).resolve));
+  return new Set([...resolved].flatMap((topics) => topics.map(({ topicId }) => topicId)));
+}
+
+/** The existing partitions in a classic member's assignment. Empty if the assignment is opaque. */
+export function classicPartitions(
+  group: GroupState,
+  member: ClassicMember,
+  image: MetadataImage,
+): Set<PartitionKey> {
+  const keys = new Set<PartitionKey>();
+  if (group.classic?.protocolType !== consumerProtocolType) return keys;
+  for (const { topic: name, partitions } of decodeAssignment(member.assignment) ?? []) {
+    const topic = topicNamed(image, name);
+    for (const partition of partitions)
+      if (topic !== undefined && partition < topic.partitions.size)
+        keys.add(partitionKey(topic.topicId, partition));
+  }
+  return keys;
 }
 
 function areSameTopics(a: readonly AssignableTopic[], b: readonly AssignableTopic[]): boolean {
@@ -110,8 +152,11 @@ type CompiledPattern =
 export function compilePattern(text: string): CompiledPattern {
   if (text.length > maxPatternLength)
     return { kind: 'invalid', reason: `longer than ${maxPatternLength} characters` };
-  if (costlySyntax.test(text))
-    return { kind: 'invalid', reason: '{n}, \\p and (?…) other than (?:…) are not supported' };
+  if (patternCost(text) > maxPatternCost)
+    return {
+      kind: 'invalid',
+      reason: `too complex: it expands to more than ${maxPatternCost} terms; use smaller {n} counts or fewer Unicode classes`,
+    };
   try {
     const regex = RE2JS.compile(text);
     return { kind: 'pattern', matches: (name) => regex.testExact(name) };
@@ -119,4 +164,26 @@ export function compilePattern(text: string): CompiledPattern {
     if (error instanceof RE2JSException) return { kind: 'invalid', reason: error.message };
     throw error;
   }
+}
+
+/** Estimates a pattern's size with its repetitions written out, without the cost of compiling it. */
+function patternCost(text: string): number {
+  let cost = unicodeCost * (text.match(unicodeSyntax)?.length ?? 0);
+  /** The cost at each open parenthesis, and at the start of the term that a count would repeat. */
+  const groupStarts: number[] = [];
+  let termStart = cost;
+  for (const [token, min, max] of text.matchAll(patternToken)) {
+    if (min !== undefined)
+      cost += Math.max(1, cost - termStart) * (Math.max(1, Number(max || min)) - 1);
+    else if (token === '(') groupStarts.push(cost++);
+    else if (token === ')') termStart = groupStarts.pop() ?? 0;
+    // These start no term, so a count after them still applies to the one before.
+    else if (/^(?:[*+?]|\(\?|\\Q\\E)/.test(token)) cost++;
+    else {
+      termStart = cost;
+      cost += token.startsWith('\\Q') ? token.length : 1;
+    }
+    if (cost > maxPatternCost) break;
+  }
+  return cost;
 }

@@ -46,6 +46,7 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
     coordinator: undefined as never,
     storage: () => undefined,
     settings: [],
+    random: new SeededRandom(1),
     leaders: undefined as never,
     calls: new BrokerCalls({
       nodeId: nodeId(1),

@@ -584,7 +584,7 @@ function registerGroupService(server: RpcServer, cluster: FakeCluster, id: numbe
   }));
   server.unary(groupService.listGroups, async (request) => {
     const names = cluster.listed.get(id) ?? [];
-    const groups = names.map((group) => ({ group, state: 'empty', members: 0 }));
+    const groups = names.map((group) => ({ group, state: 'empty', type: 'consumer', members: 0 }));
     return { ...groupPage(groups, request), leftOut: [] };
   });
   // The coordinator hosts no replica, so it reports no high watermarks.

@@ -21,7 +21,7 @@ export const groupMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/coordinator/group/core/offsets.ts',
-        find: "group.members.size > 0 ? 'GROUP_NOT_EMPTY' : undefined",
+        find: "isBlocked ? 'GROUP_NOT_EMPTY' : undefined",
         replace: 'undefined',
       },
     ],

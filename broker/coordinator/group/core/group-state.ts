@@ -31,7 +31,11 @@ export interface GroupState {
    */
   changedAtMs: number;
   assignor: AssignorName;
+  /** The members whose partitions the coordinator assigns. Empty while there are classic ones. */
   readonly members: Map<string, Member>;
+  /** Set if the latest members used the classic protocol. */
+  classic: ClassicHead | undefined;
+  readonly classicMembers: Map<string, ClassicMember>;
   readonly offsets: Map<PartitionKey, OffsetRecord>;
 }
 
@@ -47,6 +51,45 @@ export interface Member {
   readonly held: ReadonlyMap<PartitionKey, Ownership>;
   /** Partitions that the member will hold once the rebalance completes. */
   readonly target: ReadonlySet<PartitionKey>;
+  /** Set for a KIP-848 member, which polls for its assignment instead of keeping a stream open. */
+  readonly polling?: PollingState | undefined;
+}
+
+export interface PollingState {
+  /** The member has been sent no partition that was given after this generation. 0 at first. */
+  readonly epoch: number;
+  /** Still accepted in a heartbeat, because the response with `epoch` may have been lost. */
+  readonly previousEpoch: number;
+  /** Whether this static member has shut down. Its partitions wait for its next process. */
+  readonly isAway: boolean;
+  /** How long the member may take to release revoked partitions. */
+  readonly rebalanceTimeoutMs: number;
+  readonly remoteHost: string;
+}
+
+/** A classic group waits for all members to join, then for its leader's assignment. */
+export const classicPhases = ['joining', 'syncing', 'stable'] as const;
+
+export interface ClassicHead {
+  readonly phase: (typeof classicPhases)[number];
+  /** What the members coordinate, such as `consumer` or `connect`. */
+  readonly protocolType: string;
+  /** The protocol chosen for this generation. For consumers, the name of an assignor. */
+  readonly protocol: string;
+  /** The member that computes this generation's assignment. */
+  readonly leader: string;
+}
+
+/** A member of Kafka's classic protocol. Its metadata and assignment are opaque. */
+export interface ClassicMember extends Pick<Member, 'member' | 'instance' | 'sessionTimeoutMs'> {
+  readonly clientId: string;
+  readonly remoteHost: string;
+  /** How long the member may take to rejoin once a rebalance has begun. */
+  readonly rebalanceTimeoutMs: number;
+  /** In order of preference. */
+  readonly protocols: readonly { readonly name: string; readonly metadata: Buffer }[];
+  /** From the latest completed rebalance. */
+  readonly assignment: Buffer;
 }
 
 export interface Subscription {
@@ -78,9 +121,11 @@ export type GroupRecord =
       readonly group: string;
       readonly generation: number;
       readonly assignor: AssignorName;
+      readonly classic?: ClassicHead | undefined;
     }
   | { readonly kind: 'head-removed'; readonly group: string }
   | { readonly kind: 'member'; readonly group: string; readonly member: Member }
+  | { readonly kind: 'classic-member'; readonly group: string; readonly member: ClassicMember }
   | { readonly kind: 'member-removed'; readonly group: string; readonly member: string }
   | {
       readonly kind: 'offset';
@@ -115,12 +160,17 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.generation = record.generation;
       group.changedAtMs = decidedAtMs;
       group.assignor = record.assignor;
+      group.classic = record.classic;
       return;
     case 'member':
       group.members.set(record.member.member, record.member);
       return;
+    case 'classic-member':
+      group.classicMembers.set(record.member.member, record.member);
+      return;
     case 'member-removed':
       group.members.delete(record.member);
+      group.classicMembers.delete(record.member);
       break;
     case 'offset':
       group.offsets.set(record.partition, record.offset);
@@ -129,7 +179,7 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.offsets.delete(record.partition);
   }
   // A tombstone may be replayed after its group was deleted, and must not recreate the group.
-  const isBlank = group.members.size === 0 && group.offsets.size === 0 && group.generation === 0;
+  const isBlank = memberCount(group) === 0 && group.offsets.size === 0 && group.generation === 0;
   if (isBlank) groups.delete(record.group);
 }
 
@@ -140,8 +190,31 @@ export function emptyGroup(group: string): GroupState {
     changedAtMs: 0,
     assignor: 'uniform',
     members: new Map(),
+    classic: undefined,
+    classicMembers: new Map(),
     offsets: new Map(),
   };
+}
+
+/** Counts the members of every protocol. */
+export function memberCount(group: GroupState): number {
+  return group.members.size + group.classicMembers.size;
+}
+
+export function findStaticMember<Found extends Pick<Member, 'instance'>>(
+  members: ReadonlyMap<string, Found>,
+  instance: string,
+): Found | undefined {
+  if (instance === '') return undefined;
+  for (const member of members.values()) if (member.instance === instance) return member;
+  return undefined;
+}
+
+/** The protocol of the current or latest members. An empty group accepts any. */
+export type GroupType = 'consumer' | 'classic';
+
+export function groupType(group: GroupState): GroupType {
+  return group.classic === undefined ? 'consumer' : 'classic';
 }
 
 export function partitionKey(topicId: TopicId, partition: number): PartitionKey {
@@ -160,7 +233,9 @@ export function parsePartitionKey(key: PartitionKey): PartitionId {
 export type GroupPhase = 'empty' | 'reconciling' | 'stable';
 
 export function groupPhase(group: GroupState): GroupPhase {
-  if (group.members.size === 0) return 'empty';
+  if (memberCount(group) === 0) return 'empty';
+  if (group.classic !== undefined)
+    return group.classic.phase === 'stable' ? 'stable' : 'reconciling';
   for (const { held, target } of group.members.values()) {
     for (const { revoked } of held.values()) if (revoked !== undefined) return 'reconciling';
     for (const key of target) if (!held.has(key)) return 'reconciling';

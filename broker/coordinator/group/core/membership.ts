@@ -2,17 +2,22 @@
  * Membership decisions: join, leave, session expiry and partition release. Each returns the records
  * to write. Members are sent their new assignments once those records are committed.
  */
-import type { ErrorCode, ErrorFacts } from '../../../../proto/model/errors.ts';
+import { type ErrorCode, type ErrorFacts, HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { isAssignor } from './assignors.ts';
-import type {
-  AssignorName,
-  GroupRecord,
-  GroupState,
-  Member,
-  Ownership,
-  PartitionKey,
-  Subscription,
+import {
+  type AssignorName,
+  findStaticMember,
+  type GroupRecord,
+  type GroupState,
+  type GroupType,
+  groupType,
+  type Member,
+  memberCount,
+  type Ownership,
+  type PartitionKey,
+  type PollingState,
+  type Subscription,
 } from './group-state.ts';
 import {
   countSubscribedPartitions,
@@ -47,6 +52,7 @@ export interface JoinRequest {
   readonly assignor: string;
   /** The latest generation that the member has seen. 0 for a new member. */
   readonly generation: number;
+  readonly polling?: PollingState | undefined;
 }
 
 /** The partitions that a member owns after applying the assignment of `generation`. */
@@ -68,7 +74,7 @@ export interface MembershipOptions {
 }
 
 /** Every change to a group takes time proportional to its member count. */
-const maxMembers = 2_000;
+export const maxMembers = 2_000;
 /** A shorter session could expire in a GC pause. A longer one would hide dead members. */
 const sessionTimeoutRangeMs = { min: 1_000, max: 600_000 };
 const maxSubscribedTopics = 1_000;
@@ -77,8 +83,8 @@ const maxNameBytes = 2 * 1024 * 1024;
 /** Upper bound on the encoding overhead of one name. */
 const nameOverhead = 3;
 
-/** Unreachable in normal use. Stops a client from claiming a generation close to overflow. */
-const maxGeneration = 2 ** 40;
+/** Stops a client from claiming a generation close to overflowing Kafka's 32-bit fields. */
+const maxGeneration = 2 ** 30;
 
 /** The error for a static member whose instance has rejoined under a new member ID. */
 export const memberReplaced: Rejection = {
@@ -87,6 +93,12 @@ export const memberReplaced: Rejection = {
   message: 'this member was replaced by another process with the same instance ID',
   facts: { replaced: true },
 };
+
+export const unknownMember = rejected(
+  'UNKNOWN_MEMBER',
+  'the member is not in the group; rejoin it',
+);
+export const instanceFenced = rejected('FENCED_INSTANCE_ID', memberReplaced.message);
 
 /**
  * A member known only from the log may be an older process, resurrected because the log lost its
@@ -117,6 +129,8 @@ export function decideJoin(
   catalog: TopicCatalog,
   { deferRebalance = false, isAwaited, isLeaseHeld = true }: MembershipOptions = {},
 ): Decided | Rejection {
+  const conflict = checkGroupType(current, 'consumer');
+  if (conflict !== undefined) return conflict;
   const problem =
     validateJoin(current, request) ?? catalog.validatePattern(request.subscription.pattern);
   if (problem !== undefined) return rejected('INVALID_REQUEST', problem);
@@ -124,7 +138,7 @@ export function decideJoin(
   const group = isBehind ? { ...current, generation: request.generation } : current;
   const draft = createDraft(group);
   const known = group.members.get(request.member);
-  const previous = known ?? findStaticMember(group, request.instance);
+  const previous = known ?? findStaticMember(group.members, request.instance);
   if (known !== undefined && !isBehind && isUnchanged(known, request)) return decided([]);
   // The joiner is a former member, and its instance was taken over while it was disconnected.
   if (known === undefined && previous !== undefined && request.generation > 0) {
@@ -140,6 +154,7 @@ export function decideJoin(
     sessionTimeoutMs: request.sessionTimeoutMs,
     held: inheritPartitions(group, previous, request.member),
     target: previous?.target ?? new Set(),
+    polling: request.polling,
   });
   draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
   if (group.members.size === 0) draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
@@ -210,10 +225,28 @@ export function currentAssignment(member: Member): Map<PartitionKey, number> {
   return partitions;
 }
 
+/** Rejects a member of one protocol while the group has members of another. */
+export function checkGroupType(group: GroupState, type: GroupType): Rejection | undefined {
+  if (memberCount(group) === 0 || groupType(group) === type) return undefined;
+  const message = `group "${group.group}" has members that use the ${groupType(group)} protocol; stop them before joining with the ${type} protocol`;
+  return rejected('INCONSISTENT_GROUP_PROTOCOL', message);
+}
+
+/** Finds the sender of a Kafka request, unless it was removed or its instance was taken over. */
+export function identify<Found extends Pick<Member, 'member' | 'instance'>>(
+  members: ReadonlyMap<string, Found>,
+  { member, instance = '' }: { readonly member: string; readonly instance?: string | undefined },
+): Found | Rejection {
+  const found = members.get(member);
+  if (found !== undefined && (instance === '' || instance === found.instance)) return found;
+  return findStaticMember(members, instance) === undefined ? unknownMember : instanceFenced;
+}
+
 function validateJoin(group: GroupState, request: JoinRequest): string | undefined {
   const { subscription, sessionTimeoutMs, assignor } = request;
   if (request.member === '') return 'the member ID must not be empty';
-  if (subscription.topics.length === 0 && subscription.pattern === '')
+  // Kafka's clients stay in the group while they subscribe to nothing.
+  if (subscription.topics.length === 0 && subscription.pattern === '' && !request.polling)
     return 'a member must subscribe to at least one topic or to a pattern';
   if (subscription.topics.length > maxSubscribedTopics)
     return `the subscription lists ${subscription.topics.length} topics; expected at most ${maxSubscribedTopics}`;
@@ -226,7 +259,11 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
   if (request.generation > Math.max(maxGeneration, group.generation))
     return `invalid generation ${request.generation}; expected at most ${maxGeneration}`;
   const known = group.members.get(request.member);
-  if (known && known.instance !== request.instance && findStaticMember(group, request.instance))
+  if (
+    known &&
+    known.instance !== request.instance &&
+    findStaticMember(group.members, request.instance)
+  )
     return `instance ID ${JSON.stringify(request.instance)} is in use by another member`;
   if (known === undefined && group.members.size >= maxMembers)
     return `the group has reached the limit of ${maxMembers} members`;
@@ -269,12 +306,6 @@ function parseAssignor(name: string): AssignorName | undefined {
   return isAssignor(name) ? name : undefined;
 }
 
-function findStaticMember(group: GroupState, instance: string): Member | undefined {
-  if (instance === '') return undefined;
-  for (const member of group.members.values()) if (member.instance === instance) return member;
-  return undefined;
-}
-
 /**
  * A restarted static member inherits its partitions in a new generation, which fences old commits.
  */
@@ -296,6 +327,8 @@ function isUnchanged(known: Member, request: JoinRequest): boolean {
   return (
     isSameSubscription(known, request) &&
     known.sessionTimeoutMs === request.sessionTimeoutMs &&
+    known.polling?.rebalanceTimeoutMs === request.polling?.rebalanceTimeoutMs &&
+    known.polling?.isAway === request.polling?.isAway &&
     known.instance === request.instance &&
     known.clientHost === request.clientHost
   );
@@ -308,10 +341,14 @@ function isSameSubscription(known: Member, request: JoinRequest): boolean {
   return topics.every((topic, index) => topic === other.topics[index]);
 }
 
-function decided(records: readonly GroupRecord[]): Decided {
+export function decided(records: readonly GroupRecord[]): Decided {
   return { kind: 'decided', records };
 }
 
-function rejected(code: ErrorCode, message: string): Rejection {
+export function rejected(code: ErrorCode, message: string): Rejection {
   return { kind: 'rejected', code, message };
+}
+
+export function toError({ code, message, facts = {} }: Rejection): HighwaterError {
+  return new HighwaterError(code, message, { facts });
 }

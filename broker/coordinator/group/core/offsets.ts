@@ -2,22 +2,36 @@
 
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
+import type { TopicId } from '../../../../proto/model/ids.ts';
+import { checkClassicSender } from './classic.ts';
 import {
   type GroupRecord,
   type GroupState,
+  memberCount,
   type OffsetRecord,
   type PartitionKey,
   parsePartitionKey,
 } from './group-state.ts';
-import type { Decided, Rejection } from './membership.ts';
+import { type Decided, identify, type Rejection } from './membership.ts';
 
 export interface Commit {
   /** Empty for a commit from outside the group, such as an offset reset. */
   readonly member: string;
+  /** The static member ID, if a Kafka client sent one. */
+  readonly instance?: string | undefined;
+  /** The group's generation as the member knows it. For a KIP-848 member, its member epoch. */
   readonly generation: number;
+  /** Whether the offsets belong to a transaction, whose producer epoch fences them too. */
+  readonly isTransactional?: boolean | undefined;
   /** Increases with each commit of a member, so that a delayed retry can be detected. */
   readonly sequence?: number | undefined;
-  readonly offsets: readonly (OffsetRecord & { readonly partition: PartitionKey })[];
+  readonly offsets: readonly CommitEntry[];
+}
+
+interface CommitEntry extends OffsetRecord {
+  readonly partition: PartitionKey;
+  /** Removes the partition's committed offset instead of setting it. */
+  readonly isRemoval?: boolean | undefined;
 }
 
 export interface CommitDecision {
@@ -26,27 +40,52 @@ export interface CommitDecision {
   readonly records: readonly GroupRecord[];
 }
 
-/**
- * Fences each offset by generation (rule B6.7). A member may commit only partitions it holds, and
- * only with a generation at or after the one that assigned them. A non-member may commit only while
- * the group is empty.
- */
+/** Commits the offsets that pass `commitFence`. */
 export function decideCommit(group: GroupState, commit: Commit): CommitDecision {
-  const errors = commit.offsets.map(({ partition }) => commitError(group, commit, partition));
+  const fence = commitFence(group, commit);
+  const errors = commit.offsets.map(({ partition }) => fence(partition));
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
-  commit.offsets.forEach(({ partition, offset, leaderEpoch, note, committedAtMs }, index) => {
-    if (errors[index] !== undefined) return;
-    const value = { offset, leaderEpoch, note, committedAtMs };
-    records.set(partition, { kind: 'offset', group: group.group, partition, offset: value });
-  });
+  commit.offsets.forEach(
+    ({ partition, offset, leaderEpoch, note, committedAtMs, isRemoval }, index) => {
+      if (errors[index] !== undefined) return;
+      const key = { group: group.group, partition };
+      const value = { offset, leaderEpoch, note, committedAtMs };
+      records.set(
+        partition,
+        isRemoval ? { kind: 'offset-removed', ...key } : { kind: 'offset', ...key, offset: value },
+      );
+    },
+  );
   return { errors, records: [...records.values()] };
+}
+
+/** Deletes committed offsets, except in topics that the group's members subscribe to. */
+export function decideOffsetDeletion(
+  group: GroupState,
+  partitions: readonly PartitionKey[],
+  subscribed: ReadonlySet<TopicId>,
+): CommitDecision {
+  const errors = partitions.map((key) =>
+    subscribed.has(parsePartitionKey(key).topicId) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : undefined,
+  );
+  const deleted = new Set(
+    partitions.filter((key, index) => errors[index] === undefined && group.offsets.has(key)),
+  );
+  return {
+    errors,
+    records: Array.from(deleted, (partition) => ({
+      kind: 'offset-removed',
+      group: group.group,
+      partition,
+    })),
+  };
 }
 
 /** Deletes an empty group together with its offsets. */
 export function decideDelete(group: GroupState): Decided | Rejection {
-  if (group.members.size > 0) {
-    const message = `cannot delete group "${group.group}" while it has ${group.members.size} members; stop its consumers first`;
+  if (memberCount(group) > 0) {
+    const message = `cannot delete group "${group.group}" while it has ${memberCount(group)} members; stop its consumers first`;
     return { kind: 'rejected', code: 'GROUP_NOT_EMPTY', message };
   }
   const name = group.group;
@@ -57,19 +96,39 @@ export function decideDelete(group: GroupState): Decided | Rejection {
   return { kind: 'decided', records: [...records, { kind: 'head-removed', group: name }] };
 }
 
-function commitError(
+/**
+ * Returns the check that keeps a partition's former owner from committing (rule B6.7).
+ *
+ * - A native member may commit the partitions it holds, from the generation that assigned them.
+ * - A KIP-848 member may do the same, and commit any partition in its current epoch.
+ * - A classic member may commit any partition in the current generation, once that is assigned.
+ * - A non-member may commit while the group is empty, or in a transaction: producers from before
+ *   KIP-447 do not name the member.
+ */
+function commitFence(
   group: GroupState,
   commit: Commit,
-  partition: PartitionKey,
-): ErrorCode | undefined {
+): (partition: PartitionKey) => ErrorCode | undefined {
   if (commit.member === '') {
-    return group.members.size > 0 ? 'GROUP_NOT_EMPTY' : undefined;
+    const isBlocked = memberCount(group) > 0 && !commit.isTransactional;
+    return () => (isBlocked ? 'GROUP_NOT_EMPTY' : undefined);
   }
-  const member = group.members.get(commit.member);
-  if (member === undefined) return 'UNKNOWN_MEMBER';
-  const held = member.held.get(partition);
-  const isStale = held === undefined || commit.generation < held.given;
-  return isStale ? 'STALE_GENERATION' : undefined;
+  if (group.classic !== undefined) {
+    const isEarly = group.classic.phase === 'syncing' && !commit.isTransactional;
+    const rejection = checkClassicSender(group, commit);
+    return () => rejection?.code ?? (isEarly ? 'REBALANCE_IN_PROGRESS' : undefined);
+  }
+  const member = identify(group.members, commit);
+  if ('code' in member) return () => member.code;
+  const { polling } = member;
+  return (partition) => {
+    const held = member.held.get(partition);
+    const isStale = held === undefined || commit.generation < held.given;
+    if (polling === undefined) return isStale ? 'STALE_GENERATION' : undefined;
+    const isValid =
+      commit.generation < polling.epoch ? !isStale : commit.generation === polling.epoch;
+    return isValid && !polling.isAway ? undefined : 'STALE_MEMBER_EPOCH';
+  };
 }
 
 export interface ExpiryClock {
@@ -96,7 +155,7 @@ export function decideExpiry(
   { nowMs, retentionMs }: ExpiryClock,
 ): readonly GroupRecord[] {
   const hasExpired = (sinceMs: number): boolean => nowMs - sinceMs > retentionMs;
-  const isAbandoned = group.members.size === 0 && hasExpired(group.changedAtMs);
+  const isAbandoned = memberCount(group) === 0 && hasExpired(group.changedAtMs);
   const records: GroupRecord[] = [];
   for (const [partition, { committedAtMs }] of group.offsets) {
     if (!hasExpired(committedAtMs)) continue;

@@ -6,6 +6,8 @@
  * A closed stream suggests that the process has died, so its member only gets a short grace period.
  * Two kinds of member keep their full timeout: a static member, which may be restarting, and one
  * that was already silent, whose connection the broker's own keepalive may have closed.
+ *
+ * Kafka's members have no stream. Only their requests count, whatever happens to their connections.
  */
 import { limits } from '../../../../proto/model/limits.ts';
 import type { GroupState, Member } from './group-state.ts';
@@ -15,6 +17,8 @@ export interface Session {
   lastSeenMs: number;
   /** When the stream closed. Undefined while it is open, or if it was never opened here. */
   disconnectedMs: number | undefined;
+  /** When a KIP-848 member is removed, despite its heartbeats, unless it releases what was revoked. */
+  releaseByMs?: number | undefined;
 }
 
 /** How long a dynamic member has to reconnect after its stream closes. */
@@ -25,8 +29,14 @@ export const reconnectGraceMs = 1_200;
 const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
 
 /** When the session expires unless another message arrives. */
-export function sessionEndsAt(member: Member, session: Session): number {
-  const end = session.lastSeenMs + member.sessionTimeoutMs;
+export function sessionEndsAt(
+  member: Pick<Member, 'instance' | 'sessionTimeoutMs'>,
+  session: Session,
+): number {
+  const end = Math.min(
+    session.lastSeenMs + member.sessionTimeoutMs,
+    session.releaseByMs ?? Number.POSITIVE_INFINITY,
+  );
   if (session.disconnectedMs === undefined || member.instance !== '') return end;
   if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
   return Math.min(end, session.disconnectedMs + reconnectGraceMs);
@@ -38,7 +48,7 @@ export function expiredMembers(
   nowMs: number,
 ): string[] {
   const expired: string[] = [];
-  for (const member of group.members.values()) {
+  for (const member of (group.classic ? group.classicMembers : group.members).values()) {
     const session = sessions.get(member.member);
     if (session !== undefined && sessionEndsAt(member, session) <= nowMs)
       expired.push(member.member);

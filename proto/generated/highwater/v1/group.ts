@@ -726,6 +726,8 @@ export interface GroupSummary {
   /** "empty", "reconciling" or "stable". */
   readonly state: string;
   readonly members: number;
+  /** "consumer" if the coordinator assigns partitions, or "classic" if a member does. */
+  readonly type: string;
 }
 
 export const GroupSummary = {
@@ -733,6 +735,7 @@ export const GroupSummary = {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
     if (message.state.length > 0) writer.uint32(18).string(message.state);
     if (message.members !== 0) writer.uint32(24).uint32(message.members);
+    if (message.type.length > 0) writer.uint32(34).string(message.type);
     return writer;
   },
   encode(message: GroupSummary): readonly Uint8Array[] {
@@ -742,17 +745,19 @@ export const GroupSummary = {
     let group_: string = '';
     let state_: string = '';
     let members_: number = 0;
+    let type_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = countValue(reader.string()); break;
         case 18: state_ = countValue(reader.string()); break;
         case 24: members_ = reader.uint32(); break;
+        case 34: type_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, state: state_, members: members_ };
+    return { group: group_, state: state_, members: members_, type: type_ };
   },
   decode(bytes: Uint8Array): GroupSummary {
     return decodeMessage('GroupSummary', bytes, (reader) => GroupSummary.read(reader, reader.len));
@@ -797,6 +802,10 @@ export interface DescribeGroupResponse {
   /** Includes partitions beyond the group's own size limit, up to the cluster's partition
    * limit. */
   readonly lags: readonly GroupLag[];
+  /** See GroupSummary. */
+  readonly type: string;
+  /** What the members coordinate: "consumer", or for example "connect" in a classic group. */
+  readonly protocolType: string;
 }
 
 export const DescribeGroupResponse = {
@@ -807,6 +816,8 @@ export const DescribeGroupResponse = {
     if (message.assignor.length > 0) writer.uint32(34).string(message.assignor);
     for (const item of message.members) GroupMember.write(item, writer.uint32(42).fork()).ldelim();
     for (const item of message.lags) GroupLag.write(item, writer.uint32(50).fork()).ldelim();
+    if (message.type.length > 0) writer.uint32(58).string(message.type);
+    if (message.protocolType.length > 0) writer.uint32(66).string(message.protocolType);
     return writer;
   },
   encode(message: DescribeGroupResponse): readonly Uint8Array[] {
@@ -819,6 +830,8 @@ export const DescribeGroupResponse = {
     let assignor_: string = '';
     const members_: GroupMember[] = [];
     const lags_: GroupLag[] = [];
+    let type_: string = '';
+    let protocolType_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -828,11 +841,13 @@ export const DescribeGroupResponse = {
         case 34: assignor_ = countValue(reader.string()); break;
         case 42: checkListLimit(members_.length, 'members'); members_.push(GroupMember.read(reader, beginNested(reader))); break;
         case 50: checkListLimit(lags_.length, 'lags', 120000); lags_.push(GroupLag.read(reader, beginNested(reader))); break;
+        case 58: type_ = countValue(reader.string()); break;
+        case 66: protocolType_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, state: state_, generation: generation_, assignor: assignor_, members: members_, lags: lags_ };
+    return { group: group_, state: state_, generation: generation_, assignor: assignor_, members: members_, lags: lags_, type: type_, protocolType: protocolType_ };
   },
   decode(bytes: Uint8Array): DescribeGroupResponse {
     return decodeMessage('DescribeGroupResponse', bytes, (reader) => DescribeGroupResponse.read(reader, reader.len));

@@ -87,14 +87,36 @@ describe('compilePattern', () => {
     expect(names.every((name) => compiled.kind === 'pattern' && compiled.matches(name))).toBe(true);
   });
 
-  it.each(['(', ')', '[a', '*a', 'a{2}', '(?=a)', '(?i)a', '\\pL', 'a'.repeat(256)])(
-    'rejects %s',
-    (pattern) => {
-      expect(compilePattern(pattern).kind).toBe('invalid');
-    },
-  );
+  it.each([
+    '(',
+    ')',
+    '[a',
+    '*a',
+    '(?=a)',
+    'a'.repeat(1_001),
+    'a{999}b{999}',
+    '(abc[)]){400}',
+    '(abc)(?i){400}',
+    '(abc)\\Q\\E{400}',
+    '\\pL'.repeat(6),
+    `(?i)${'[b-\\x{ffff}]'.repeat(6)}`,
+  ])('rejects %s', (pattern) => {
+    expect(compilePattern(pattern).kind).toBe('invalid');
+  });
 
-  it.each(['.*(?:a).*', '(^a)', 'a\\b'])('accepts the RE2 syntax %s', (pattern) => {
+  it.each([
+    '.*(?:a).*',
+    '(^a)',
+    'a\\b',
+    'a{1}',
+    '[a-z]{1,249}',
+    '(?i)A',
+    '\\pL',
+    '(?P<name>a)',
+    '\\Qa\\E',
+    '[[:alpha:]]',
+    '\\x{61}',
+  ])('accepts the RE2 syntax %s', (pattern) => {
     const compiled = compilePattern(pattern);
     expect(compiled.kind === 'pattern' && compiled.matches('a')).toBe(true);
   });

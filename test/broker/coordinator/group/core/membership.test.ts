@@ -182,7 +182,7 @@ describe('group membership', () => {
   });
 
   it('lets members rejoin after one has claimed the maximum generation', () => {
-    const highest = joinRequest('m1', ['a'], { generation: 2 ** 40 });
+    const highest = joinRequest('m1', ['a'], { generation: 2 ** 30 });
     let group = apply(emptyGroup('g'), decideJoin(emptyGroup('g'), highest, catalog));
     group = apply(group, decideJoin(group, joinRequest('m2', ['a']), catalog));
     const back = joinRequest('m2', ['a'], { generation: group.generation });

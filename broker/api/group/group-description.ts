@@ -1,0 +1,98 @@
+/** Describes groups of every protocol in one form, so that each listener can show all of them. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { protocolMetadata } from '../../coordinator/group/core/classic.ts';
+import { consumerProtocolType } from '../../coordinator/group/core/consumer-protocol.ts';
+import {
+  type ClassicHead,
+  type GroupPhase,
+  type GroupState,
+  type GroupType,
+  groupPhase,
+  groupType,
+  memberCount,
+  type Subscription,
+} from '../../coordinator/group/core/group-state.ts';
+import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
+import { pollEpochs } from '../../coordinator/group/core/polling.ts';
+import { GroupShard } from '../../coordinator/group/group-shard.ts';
+import { classicPartitions } from '../../coordinator/group/subscriptions.ts';
+import { type AssignedPartitions, groupKeysByTopic } from './topic-partitions.ts';
+
+export interface GroupSummary {
+  readonly group: string;
+  readonly type: GroupType;
+  /** What the members coordinate. Empty for a group that has only ever had offsets. */
+  readonly protocolType: string;
+  readonly state: GroupPhase;
+  readonly classicPhase: ClassicHead['phase'] | undefined;
+  readonly members: number;
+}
+
+export interface GroupRoster extends Omit<GroupSummary, 'members'> {
+  readonly generation: number;
+  /** For a classic group, the protocol that its members chose. */
+  readonly assignor: string;
+  readonly members: readonly MemberDescription[];
+}
+
+export interface MemberDescription extends Pick<JoinRequest, 'member' | 'instance' | 'clientHost'> {
+  readonly remoteHost: string;
+  /** A KIP-848 member's epoch. For other members, the group's generation. */
+  readonly epoch: number;
+  /** Empty for a classic member. */
+  readonly subscription: Subscription;
+  /** The target assignment. It differs from `owned` during a rebalance. */
+  readonly assigned: readonly AssignedPartitions[];
+  readonly owned: readonly AssignedPartitions[];
+  /** The bytes that a classic member and its leader sent. */
+  readonly opaque?: { readonly metadata: Buffer; readonly assignment: Buffer };
+}
+
+export function summarizeGroup(state: GroupState): GroupSummary {
+  return {
+    group: state.group,
+    type: groupType(state),
+    protocolType: state.classic?.protocolType ?? (state.generation > 0 ? consumerProtocolType : ''),
+    state: groupPhase(state),
+    classicPhase: state.classic?.phase,
+    members: memberCount(state),
+  };
+}
+
+export function groupRoster(
+  shard: GroupShard,
+  state: GroupState,
+  image: MetadataImage,
+): GroupRoster {
+  const { group, generation } = state;
+  const assignor = state.classic?.protocol ?? state.assignor;
+  const members: MemberDescription[] = Array.from(state.members.values(), (member) => ({
+    member: member.member,
+    instance: member.instance,
+    clientHost: member.clientHost,
+    remoteHost: member.polling?.remoteHost ?? shard.remoteHostOf(group, member.member),
+    epoch: member.polling?.isAway ? pollEpochs.away : (member.polling?.epoch ?? generation),
+    subscription: member.subscription,
+    assigned: groupKeysByTopic(image, member.target),
+    owned: groupKeysByTopic(image, member.held.keys()),
+  }));
+  for (const member of state.classicMembers.values()) {
+    const assigned = groupKeysByTopic(image, classicPartitions(state, member, image));
+    members.push({
+      member: member.member,
+      instance: member.instance,
+      clientHost: member.clientId,
+      remoteHost: member.remoteHost,
+      epoch: generation,
+      subscription: { topics: [], pattern: '' },
+      assigned,
+      owned: assigned,
+      opaque: {
+        metadata: protocolMetadata(member, assignor) ?? Buffer.alloc(0),
+        assignment: member.assignment,
+      },
+    });
+  }
+  return { ...summarizeGroup(state), generation, assignor, members };
+}

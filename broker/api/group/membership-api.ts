@@ -1,0 +1,152 @@
+/**
+ * Group membership by request and response, for Kafka's classic and consumer (KIP-848) protocols.
+ * Native members use a `MemberStream` instead.
+ */
+
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Random } from '../../../proto/runtime/random.ts';
+import type { ClassicView } from '../../coordinator/group/classic-groups.ts';
+import type {
+  ClassicJoin,
+  ClassicSender,
+  ClassicSync,
+} from '../../coordinator/group/core/classic.ts';
+import { maxMembers } from '../../coordinator/group/core/membership.ts';
+import { type Poll, pollEpochs } from '../../coordinator/group/core/polling.ts';
+import {
+  GroupShard,
+  type MemberRef,
+  type PollResult,
+} from '../../coordinator/group/group-shard.ts';
+import { checkClientName } from '../admission.ts';
+import { type RequestContext, remoteHostOf } from '../request.ts';
+import type { GroupApiOptions } from './group-api.ts';
+import { groupKeysByTopic, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
+
+export interface MembershipApiOptions
+  extends Pick<GroupApiOptions, 'admission' | 'coordinator' | 'metadata'> {
+  readonly random: Random;
+}
+
+/** An empty member ID asks for a new one. */
+export interface ClassicJoinRequest extends Omit<ClassicJoin, 'isNew' | 'remoteHost'> {
+  /** Whether the client understands MEMBER_ID_REQUIRED, whose `member` fact is its new ID. */
+  readonly canRetryWithId: boolean;
+}
+
+/** An empty member ID in the first heartbeat asks for a new one. */
+export interface PollRequest extends Omit<Poll, 'remoteHost' | 'owned'> {
+  readonly owned: readonly TopicPartitions[] | undefined;
+}
+
+export interface PollResponse extends Omit<PollResult, 'assigned'> {
+  readonly member: string;
+  /** Undefined if the member already has its assignment. */
+  readonly assigned: readonly TopicPartitions[] | undefined;
+}
+
+export class MembershipApi {
+  readonly #options: MembershipApiOptions;
+
+  constructor(options: MembershipApiOptions) {
+    this.#options = options;
+  }
+
+  /** Joins a classic group. Resolves when all its members have joined, or have timed out. */
+  async join(
+    context: RequestContext,
+    group: string,
+    { canRetryWithId, ...request }: ClassicJoinRequest,
+  ): Promise<ClassicView> {
+    const { classic } = this.#shard(context, group);
+    checkClientName('instance ID', request.instance, 0);
+    checkClientName('protocol type', request.protocolType, 0);
+    const clientId = printableClientId(request.clientId);
+    const isNew = request.member === '';
+    const member = isNew
+      ? `${request.instance || clientId}-${this.#options.random.uuid()}`
+      : request.member;
+    if (isNew && canRetryWithId && request.instance === '') {
+      classic.issueId(group, member);
+      throw new HighwaterError('MEMBER_ID_REQUIRED', `join again with member ID "${member}"`, {
+        facts: { member },
+      });
+    }
+    const protocols = request.protocols.map(({ name, metadata }) => {
+      checkClientName('protocol name', name, 0);
+      // The group outlives the request buffer.
+      return { name, metadata: copyUnpooled(metadata) };
+    });
+    return classic.join(group, {
+      ...request,
+      member,
+      isNew,
+      clientId,
+      protocols,
+      remoteHost: remoteHostOf(context),
+    });
+  }
+
+  /** Resolves to a classic member's assignment, once the leader has sent it. */
+  async sync(context: RequestContext, group: string, request: ClassicSync): Promise<ClassicView> {
+    return this.#shard(context, group).classic.sync(group, request);
+  }
+
+  /** Extends a classic member's session. Fails with REBALANCE_IN_PROGRESS if it must rejoin. */
+  async heartbeat(context: RequestContext, group: string, sender: ClassicSender): Promise<void> {
+    return this.#shard(context, group).classic.heartbeat(group, sender);
+  }
+
+  /** Removes members of any protocol. Resolves to one error code per member, undefined on success. */
+  async remove(
+    context: RequestContext,
+    group: string,
+    members: readonly MemberRef[],
+  ): Promise<(ErrorCode | undefined)[]> {
+    if (members.length > maxMembers)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `the request lists ${members.length} members; expected at most ${maxMembers}`,
+      );
+    return this.#shard(context, group).removeMembers(group, members);
+  }
+
+  /** Handles a KIP-848 heartbeat. */
+  async poll(context: RequestContext, group: string, request: PollRequest): Promise<PollResponse> {
+    const { metadata, random } = this.#options;
+    const shard = this.#shard(context, group);
+    const member =
+      request.member === '' && request.epoch === pollEpochs.join ? random.uuid() : request.member;
+    checkClientName('member ID', member, 1);
+    checkClientName('instance ID', request.instance, 0);
+    const { assigned, ...result } = await shard.poll(group, {
+      ...request,
+      member,
+      clientId: printableClientId(request.clientId),
+      remoteHost: remoteHostOf(context),
+      topics: request.topics && [...new Set(request.topics)].sort(),
+      owned: request.owned && toPartitionKeys(metadata.image, request.owned),
+    });
+    return { ...result, member, assigned: assigned && groupKeysByTopic(metadata.image, assigned) };
+  }
+
+  #shard(context: RequestContext, group: string): GroupShard {
+    const { admission, coordinator, metadata } = this.#options;
+    checkClientName('group name', group, 1);
+    admission.authorize(context, 'read', { kind: 'group', name: group });
+    // First, so that a broker without metadata redirects the client instead of refusing it.
+    const shard = coordinator.shardFor(group);
+    requireFeature(metadata.image.featureLevel, 'kafkaGroups');
+    return shard;
+  }
+}
+
+/** Kafka allows any client ID. It is only a label here, so it is tidied instead of rejected. */
+function printableClientId(clientId: string): string {
+  return Buffer.from(clientId)
+    .toString('utf8', 0, limits.maxClientIdBytes)
+    .replace(/\p{Cc}/gu, '?');
+}

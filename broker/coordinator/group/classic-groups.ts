@@ -1,0 +1,262 @@
+/**
+ * Drives the classic groups of one shard. It holds what a failover may lose: the requests that wait
+ * for a rebalance, and the timers. Clients repeat those requests at the next coordinator.
+ */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { type CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
+import {
+  type ClassicJoin,
+  type ClassicSender,
+  type ClassicSync,
+  checkClassicSender,
+  classicHead,
+  decideClassicJoin,
+  decideClassicRemoval,
+  decideGeneration,
+  decideSync,
+  lateMembers,
+  phaseTimeoutMs,
+  rebalanceInProgress,
+} from './core/classic.ts';
+import {
+  type ClassicHead,
+  type ClassicMember,
+  emptyGroup,
+  type GroupRecord,
+  type GroupState,
+} from './core/group-state.ts';
+import {
+  type Decided,
+  instanceFenced,
+  type Rejection,
+  toError,
+  unknownMember,
+} from './core/membership.ts';
+import { MemberSessions } from './member-sessions.ts';
+
+/** The parts of the shard that classic groups run on. */
+export interface ClassicHost {
+  readonly groups: ReadonlyMap<string, GroupState>;
+  readonly clock: Clock;
+  readonly writer: Pick<
+    ShardWriter<GroupRecord>,
+    'isWritable' | 'checkWritable' | 'confirmLeadership'
+  >;
+  /** Returns a group, blank if it does not exist. Throws unless the shard can accept a request. */
+  open(group: string): GroupState;
+  checkGroupLimit(group: string): void;
+  write(records: readonly GroupRecord[], done: CommitCallback): void;
+  /** Resolves once everything written so far is committed. */
+  committed(): Promise<void>;
+  log(
+    event: 'member-joined' | 'member-left' | 'member-expired' | 'member-late',
+    group: GroupState,
+    members: readonly string[],
+  ): void;
+}
+
+/** A generation as one member sees it. */
+export interface ClassicView extends Omit<ClassicHead, 'phase'> {
+  readonly generation: number;
+  readonly member: string;
+  /** Whether this generation has its assignment. Only then is `assignment` current. */
+  readonly isAssigned: boolean;
+  readonly assignment: Buffer;
+  /** Empty except for the leader. */
+  readonly members: readonly ClassicMember[];
+}
+
+interface Waiter {
+  resolve(view: ClassicView): void;
+  reject(error: HighwaterError): void;
+}
+
+/** One phase of a rebalance. It has at most one waiting request per member. */
+interface Barrier {
+  readonly phase: ClassicHead['phase'];
+  readonly deadlineMs: number;
+  readonly waiters: Map<string, Waiter>;
+}
+
+/** An issued ID is normally used within a round trip. A client whose ID was evicted asks again. */
+const maxIssuedIds = 4_096;
+
+export class ClassicGroups {
+  readonly #host: ClassicHost;
+  readonly #sessions = new MemberSessions();
+  readonly #barriers = new Map<string, Barrier>();
+  /** Member IDs that were issued but have not joined yet, oldest first. */
+  readonly #issuedIds = new Set<string>();
+
+  constructor(host: ClassicHost) {
+    this.#host = host;
+  }
+
+  /** Lets `member` join later. A client that knows its ID can retry without adding members (KIP-394). */
+  issueId(group: string, member: string): void {
+    this.#host.open(group);
+    this.#issuedIds.add(member);
+    const [oldest = ''] = this.#issuedIds;
+    if (this.#issuedIds.size > maxIssuedIds) this.#issuedIds.delete(oldest);
+  }
+
+  /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
+  async join(group: string, request: ClassicJoin): Promise<ClassicView> {
+    const { member } = request;
+    const state = this.#host.open(group);
+    this.#host.checkGroupLimit(group);
+    const isNew = request.isNew || this.#issuedIds.has(member);
+    const decision = decideClassicJoin(state, { ...request, isNew });
+    if (decision.kind === 'rejected') return this.#reject(decision);
+    this.#host.writer.checkWritable();
+    this.#issuedIds.delete(member);
+    if (isNew) this.#host.log('member-joined', state, [member]);
+    this.#sessions.expect(group, member, this.#host.clock.now());
+    this.#apply(group, decision, instanceFenced);
+    const view = this.#waitOut('joining', group, member);
+    this.#advance(group);
+    return view;
+  }
+
+  /** Resolves when the leader's assignment is committed. */
+  async sync(group: string, request: ClassicSync): Promise<ClassicView> {
+    const decision = decideSync(this.#host.open(group), request);
+    if (decision.kind === 'rejected') return this.#reject(decision);
+    this.#host.writer.checkWritable();
+    this.#apply(group, decision);
+    return this.#waitOut('syncing', group, request.member);
+  }
+
+  /** Extends the member's session. Fails with REBALANCE_IN_PROGRESS if the member must rejoin. */
+  async heartbeat(group: string, sender: ClassicSender): Promise<void> {
+    const state = this.#host.open(group);
+    const rejection = checkClassicSender(state, sender);
+    if (rejection !== undefined) return this.#reject(rejection);
+    this.touch(group, sender.member);
+    if (classicHead(state).phase === 'joining') return this.#reject(rebalanceInProgress);
+    return new Promise((resolve, reject) =>
+      this.#host.writer.confirmLeadership((error) => (error ? reject(error) : resolve())),
+    );
+  }
+
+  touch(group: string, member: string): void {
+    this.#sessions.touch(group, member, this.#host.clock.now());
+  }
+
+  /** Removes members of the group. The caller has checked that the log is writable. */
+  remove(
+    group: string,
+    members: readonly string[],
+    event: Parameters<ClassicHost['log']>[0],
+  ): void {
+    if (members.length === 0) return;
+    const state = this.#state(group);
+    this.#host.log(event, state, members);
+    this.#apply(group, decideClassicRemoval(state, new Set(members)));
+    this.#advance(group);
+  }
+
+  /** Expires sessions and rebalance phases. */
+  tick(): void {
+    const { groups, clock, writer } = this.#host;
+    // A client cannot heartbeat while its request waits.
+    for (const [group, { waiters }] of this.#barriers)
+      for (const member of waiters.keys()) this.touch(group, member);
+    for (const [group, members] of this.#sessions.expired(groups, clock.now()))
+      if (writer.isWritable) this.remove(group, members, 'member-expired');
+    for (const [group, { deadlineMs, waiters }] of [...this.#barriers]) {
+      if (clock.now() < deadlineMs || !writer.isWritable) continue;
+      this.remove(group, lateMembers(this.#state(group), waiters), 'member-late');
+      if (this.#barriers.get(group)?.waiters === waiters) this.#advance(group, true);
+    }
+  }
+
+  /** Restarts every session and unfinished phase with its full timeout. */
+  onLoaded(): void {
+    for (const { group, classicMembers } of this.#host.groups.values()) {
+      for (const member of classicMembers.keys())
+        this.#sessions.expect(group, member, this.#host.clock.now());
+      this.#followPhase(group);
+    }
+  }
+
+  close(error: HighwaterError): void {
+    for (const { waiters } of this.#barriers.values())
+      for (const { reject } of waiters.values()) reject(error);
+    this.#barriers.clear();
+  }
+
+  #advance(group: string, isOverdue = false): void {
+    const barrier = this.#barriers.get(group);
+    if (barrier !== undefined)
+      this.#apply(group, decideGeneration(this.#state(group), barrier.waiters, isOverdue));
+  }
+
+  /** Writes a decision. The waiting requests of members that it removes fail with `removal`. */
+  #apply(group: string, { records }: Decided, removal = unknownMember): void {
+    if (records.length === 0) return;
+    // Responses wait for the commit themselves.
+    this.#host.write(records, () => undefined);
+    const waiters = this.#barriers.get(group)?.waiters;
+    for (const record of records) {
+      if (record.kind !== 'member-removed') continue;
+      this.#sessions.remove(group, record.member);
+      const waiter = waiters?.get(record.member);
+      waiters?.delete(record.member);
+      if (waiter !== undefined) this.#reject(removal).catch(waiter.reject);
+    }
+    this.#followPhase(group);
+  }
+
+  /** After a change of phase, responds to the requests that waited and starts the next timeout. */
+  #followPhase(group: string): void {
+    const state = this.#state(group);
+    const { phase } = classicHead(state);
+    const previous = this.#barriers.get(group);
+    if (previous?.phase === phase) return;
+    const deadlineMs = this.#host.clock.now() + phaseTimeoutMs(state);
+    if (phase === 'stable') this.#barriers.delete(group);
+    else this.#barriers.set(group, { phase, deadlineMs, waiters: new Map() });
+    for (const [member, { resolve, reject }] of previous?.waiters ?? []) {
+      const response =
+        phase === 'joining' ? this.#reject(rebalanceInProgress) : this.#respond(group, member);
+      response.then(resolve, reject);
+    }
+  }
+
+  /** Responds to a member as soon as the group is not in `phase`. */
+  #waitOut(phase: Barrier['phase'], group: string, member: string): Promise<ClassicView> {
+    const barrier = this.#barriers.get(group);
+    if (barrier?.phase !== phase) return this.#respond(group, member);
+    barrier.waiters.get(member)?.reject(toError(rebalanceInProgress));
+    return new Promise((resolve, reject) => barrier.waiters.set(member, { resolve, reject }));
+  }
+
+  async #respond(group: string, member: string): Promise<ClassicView> {
+    const state = this.#state(group);
+    const { phase, ...head } = classicHead(state);
+    const view = {
+      ...head,
+      generation: state.generation,
+      member,
+      isAssigned: phase === 'stable',
+      assignment: state.classicMembers.get(member)?.assignment ?? Buffer.alloc(0),
+      members: member === head.leader ? [...state.classicMembers.values()] : [],
+    };
+    this.touch(group, member);
+    await this.#host.committed();
+    return view;
+  }
+
+  /** A rejection reveals state too, so it waits for that state to be committed. */
+  async #reject(rejection: Rejection): Promise<never> {
+    await this.#host.committed();
+    throw toError(rejection);
+  }
+
+  #state(group: string): GroupState {
+    return this.#host.groups.get(group) ?? emptyGroup(group);
+  }
+}

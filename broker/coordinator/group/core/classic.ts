@@ -1,0 +1,314 @@
+/**
+ * Decisions of Kafka's classic group protocol, in which a member computes the assignment. The
+ * coordinator only runs a barrier, so eager and cooperative rebalancing look the same here.
+ *
+ * 1. `joining`: heartbeats fail until every member has rejoined. Then the generation increases.
+ * 2. `syncing`: the leader has every member's metadata, and the others wait for its assignment.
+ * 3. `stable`: each member can fetch its assignment. A membership change returns to step 1.
+ *
+ * Every step is a record, so a new coordinator continues a rebalance where the old one stopped, and
+ * no generation is ever announced with two leaders or two assignments.
+ */
+
+import { copyUnpooled, totalLength } from '../../../../proto/model/buffer-retention.ts';
+import { consumerProtocolType, decodeSubscription } from './consumer-protocol.ts';
+import {
+  type ClassicHead,
+  type ClassicMember,
+  findStaticMember,
+  type GroupRecord,
+  type GroupState,
+} from './group-state.ts';
+import {
+  checkGroupType,
+  type Decided,
+  decided,
+  identify,
+  maxMembers,
+  type Rejection,
+  rejected,
+} from './membership.ts';
+
+export interface ClassicJoin extends Omit<ClassicMember, 'assignment'> {
+  readonly protocolType: string;
+  /** Whether the coordinator has just issued the member ID. Any other ID must be in the group. */
+  readonly isNew: boolean;
+}
+
+/** The sender of a request, and the generation that it believes to be current. */
+export interface ClassicSender {
+  readonly member: string;
+  readonly instance?: string | undefined;
+  readonly generation: number;
+}
+
+export interface ClassicSync extends ClassicSender {
+  /** If set, this and `protocol` must match the group's. */
+  readonly protocolType?: string | undefined;
+  readonly protocol?: string | undefined;
+  /** By member ID. Only the leader's are used. */
+  readonly assignments: ReadonlyMap<string, Buffer>;
+}
+
+/** The members whose request for the current phase is waiting at this coordinator. */
+type Arrived = Pick<ReadonlySet<string>, 'has'>;
+
+export const rebalanceInProgress = rejected(
+  'REBALANCE_IN_PROGRESS',
+  'the group is rebalancing; rejoin it',
+);
+
+const sessionTimeoutRangeMs = { min: 1_000, max: 1_800_000 };
+const maxProtocols = 32;
+/** Across all members. An assignment rewrites them all, so both together must fit in one batch. */
+const maxMetadataBytes = 4 * 1024 * 1024;
+const maxAssignmentBytes = 3 * 1024 * 1024;
+/** Upper bound on the encoding overhead of a member's record, and of each protocol in it. */
+const overheadBytes = { member: 256, protocol: 16 };
+const noBytes = Buffer.alloc(0);
+const emptyHead: ClassicHead = { phase: 'stable', protocolType: '', protocol: '', leader: '' };
+
+export function classicHead(group: GroupState): ClassicHead {
+  return group.classic ?? emptyHead;
+}
+
+/** Adds, updates or replaces a member, and starts a rebalance if the assignment may change. */
+export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided | Rejection {
+  const { protocolType, isNew, ...fields } = join;
+  const previous = isNew
+    ? findStaticMember(group.classicMembers, join.instance)
+    : identify(group.classicMembers, join);
+  if (previous !== undefined && 'code' in previous) return previous;
+  const others = [...group.classicMembers.values()].filter((other) => other !== previous);
+  const rejection =
+    checkGroupType(group, 'classic') ??
+    checkLimits(group, join, others) ??
+    checkProtocols(group, join, others);
+  if (rejection !== undefined) return rejection;
+  const member = {
+    ...fields,
+    instance: previous?.instance ?? join.instance,
+    assignment: previous?.assignment ?? noBytes,
+  };
+  const head = classicHead(group);
+  const records: GroupRecord[] = [];
+  const phase = needsRebalance(head, previous, join) ? 'joining' : head.phase;
+  const leader = head.leader === previous?.member ? join.member : head.leader;
+  if (phase !== head.phase || leader !== head.leader || protocolType !== head.protocolType)
+    records.push(headRecord(group, { phase, leader, protocolType }));
+  if (previous !== undefined && isNew)
+    records.push({ kind: 'member-removed', group: group.group, member: previous.member });
+  if (previous === undefined || !isUnchanged(previous, join))
+    records.push({ kind: 'classic-member', group: group.group, member });
+  return decided(records);
+}
+
+/**
+ * Starts the next generation once every member has joined. After the rebalance timeout it starts
+ * without the missing static members, which stay in the group until their sessions expire.
+ */
+export function decideGeneration(group: GroupState, joined: Arrived, isOverdue: boolean): Decided {
+  const head = classicHead(group);
+  if (head.phase !== 'joining') return decided([]);
+  const members = [...group.classicMembers.values()];
+  const first = members.find(({ member }) => joined.has(member));
+  const isComplete = members.every(({ member }) => joined.has(member));
+  if (first === undefined || !(isComplete || isOverdue)) return decided([]);
+  const leader = joined.has(head.leader) ? head.leader : first.member;
+  const next = { phase: 'syncing', leader, protocol: electProtocol(members) } as const;
+  return decided([headRecord(group, next, group.generation + 1)]);
+}
+
+/** Stores the leader's assignment. Any other member's request, or a repeated one, changes nothing. */
+export function decideSync(group: GroupState, sync: ClassicSync): Decided | Rejection {
+  const rejection = checkClassicSender(group, sync);
+  if (rejection !== undefined) return rejection;
+  const { phase, leader, protocolType, protocol } = classicHead(group);
+  if (phase === 'joining') return rebalanceInProgress;
+  if (
+    (sync.protocolType ?? protocolType) !== protocolType ||
+    (sync.protocol ?? protocol) !== protocol
+  )
+    return rejected(
+      'INCONSISTENT_GROUP_PROTOCOL',
+      `the group uses protocol "${protocol}" of type "${protocolType}"`,
+    );
+  if (phase === 'stable' || sync.member !== leader) return decided([]);
+  const bytes = totalLength([...sync.assignments.values()]);
+  if (bytes > maxAssignmentBytes)
+    return rejected(
+      'GROUP_MAX_SIZE_REACHED',
+      `the assignments have ${bytes} bytes; expected at most ${maxAssignmentBytes}`,
+    );
+  const records = [headRecord(group, { phase: 'stable' })];
+  for (const member of group.classicMembers.values()) {
+    const assignment = sync.assignments.get(member.member) ?? noBytes;
+    if (assignment.equals(member.assignment)) continue;
+    records.push({
+      kind: 'classic-member',
+      group: group.group,
+      member: { ...member, assignment: copyUnpooled(assignment) },
+    });
+  }
+  return decided(records);
+}
+
+/** Removes members that left or timed out. The others must rejoin. */
+export function decideClassicRemoval(group: GroupState, members: ReadonlySet<string>): Decided {
+  if (members.size === 0) return decided([]);
+  const head =
+    members.size < group.classicMembers.size
+      ? headRecord(group, { phase: 'joining' })
+      : headRecord(group, { phase: 'stable', protocol: '', leader: '' }, group.generation + 1);
+  const removals = Array.from(
+    members,
+    (member): GroupRecord => ({ kind: 'member-removed', group: group.group, member }),
+  );
+  return decided([head, ...removals]);
+}
+
+/** How long the `joining` and `syncing` phases may each last. */
+export function phaseTimeoutMs(group: GroupState): number {
+  return Math.max(
+    0,
+    ...Array.from(group.classicMembers.values(), (member) => member.rebalanceTimeoutMs),
+  );
+}
+
+/** The members to remove when the current phase has timed out. */
+export function lateMembers(group: GroupState, arrived: Arrived): string[] {
+  const keepsStatic = classicHead(group).phase === 'joining';
+  return [...group.classicMembers.values()]
+    .filter(({ member, instance }) => !arrived.has(member) && !(keepsStatic && instance !== ''))
+    .map(({ member }) => member);
+}
+
+/** Rejects a request unless it comes from a member, in the current generation. */
+export function checkClassicSender(
+  group: GroupState,
+  sender: ClassicSender,
+): Rejection | undefined {
+  const member = identify(group.classicMembers, sender);
+  if ('code' in member) return member;
+  if (sender.generation === group.generation) return undefined;
+  return rejected(
+    'STALE_GENERATION',
+    `the group is in generation ${group.generation}, not ${sender.generation}; rejoin it`,
+  );
+}
+
+/** The member's metadata for a protocol, or undefined if it does not support the protocol. */
+export function protocolMetadata(
+  { protocols }: Pick<ClassicMember, 'protocols'>,
+  protocol: string,
+): Buffer | undefined {
+  return protocols.find(({ name }) => name === protocol)?.metadata;
+}
+
+/** The topics of a classic consumer, which are the same for all its protocols. Undefined if unreadable. */
+export function classicTopics({
+  protocols,
+}: Pick<ClassicMember, 'protocols'>): string[] | undefined {
+  return decodeSubscription(protocols[0]?.metadata ?? noBytes)?.sort();
+}
+
+function needsRebalance(
+  head: ClassicHead,
+  previous: ClassicMember | undefined,
+  join: ClassicJoin,
+): boolean {
+  if (previous === undefined || join.protocolType !== head.protocolType) return true;
+  // A leader rejoins to ask for a rebalance, for example when a topic has gained partitions.
+  if (!join.isNew)
+    return !isUnchanged(previous, join) || (head.phase === 'stable' && head.leader === join.member);
+  // A static member has restarted. An assignment in progress would be for its old member ID.
+  if (head.phase !== 'stable' || protocolMetadata(join, head.protocol) === undefined) return true;
+  // Its metadata always differs after a restart, so only the topics are compared.
+  return (
+    head.protocolType === consumerProtocolType &&
+    classicTopics(previous)?.join() !== classicTopics(join)?.join()
+  );
+}
+
+function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
+  return (
+    previous.member === join.member &&
+    previous.sessionTimeoutMs === join.sessionTimeoutMs &&
+    previous.rebalanceTimeoutMs === join.rebalanceTimeoutMs &&
+    previous.protocols.length === join.protocols.length &&
+    previous.protocols.every(
+      ({ name, metadata }, index) =>
+        name === join.protocols[index]?.name && metadata.equals(join.protocols[index].metadata),
+    )
+  );
+}
+
+function checkLimits(
+  { group }: GroupState,
+  join: ClassicJoin,
+  others: readonly ClassicMember[],
+): Rejection | undefined {
+  const { min, max } = sessionTimeoutRangeMs;
+  if (join.sessionTimeoutMs < min || join.sessionTimeoutMs > max)
+    return rejected(
+      'INVALID_SESSION_TIMEOUT',
+      `invalid session timeout ${join.sessionTimeoutMs} ms; expected ${min} to ${max}`,
+    );
+  if (join.protocols.length > maxProtocols)
+    return rejected(
+      'INVALID_REQUEST',
+      `the member lists ${join.protocols.length} protocols; expected at most ${maxProtocols}`,
+    );
+  let bytes = 0;
+  for (const { member, instance, clientId, protocols } of [join, ...others]) {
+    bytes +=
+      overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instance, clientId]));
+    for (const { name, metadata } of protocols)
+      bytes += overheadBytes.protocol + Buffer.byteLength(name) + metadata.length;
+  }
+  if (others.length < maxMembers && bytes <= maxMetadataBytes) return undefined;
+  return rejected(
+    'GROUP_MAX_SIZE_REACHED',
+    `the group would have ${others.length + 1} members with ${bytes} bytes of metadata; expected at most ${maxMembers} and ${maxMetadataBytes}`,
+  );
+}
+
+function checkProtocols(
+  group: GroupState,
+  join: ClassicJoin,
+  others: readonly ClassicMember[],
+): Rejection | undefined {
+  const isSameType = others.length === 0 || join.protocolType === classicHead(group).protocolType;
+  if (join.protocolType !== '' && isSameType && sharedProtocols([join, ...others]).length > 0)
+    return undefined;
+  return rejected(
+    'INCONSISTENT_GROUP_PROTOCOL',
+    `the member has no protocol of type "${join.protocolType}" in common with the group`,
+  );
+}
+
+function sharedProtocols(members: readonly Pick<ClassicMember, 'protocols'>[]): string[] {
+  const names = members[0]?.protocols.map(({ name }) => name) ?? [];
+  return names.filter((name) =>
+    members.every((member) => protocolMetadata(member, name) !== undefined),
+  );
+}
+
+/** Each member votes for its favourite among the protocols that all support. */
+function electProtocol(members: readonly ClassicMember[]): string {
+  const shared = sharedProtocols(members);
+  const votes = members.map(
+    ({ protocols }) => protocols.find(({ name }) => shared.includes(name))?.name,
+  );
+  const count = (name: string): number => votes.filter((vote) => vote === name).length;
+  return shared.sort((a, b) => count(b) - count(a))[0] ?? '';
+}
+
+function headRecord(
+  group: GroupState,
+  changes: Partial<ClassicHead>,
+  generation = group.generation,
+): GroupRecord {
+  const classic = { ...classicHead(group), ...changes };
+  return { kind: 'head', group: group.group, generation, assignor: group.assignor, classic };
+}

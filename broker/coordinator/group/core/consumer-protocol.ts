@@ -1,0 +1,97 @@
+/**
+ * The subscriptions and assignments that Kafka's consumers embed in the classic protocol. Every
+ * version starts with the topics, and nothing after them is read. Clients may send any bytes, so a
+ * decoder returns undefined instead of failing.
+ */
+
+/** The protocol type of groups that use these formats, including Kafka Streams. */
+export const consumerProtocolType = 'consumer';
+
+export interface NamedPartitions {
+  readonly topic: string;
+  readonly partitions: readonly number[];
+}
+
+export function decodeSubscription(bytes: Buffer): string[] | undefined {
+  return decodeList(bytes, (cursor) => cursor.string());
+}
+
+export function decodeAssignment(bytes: Buffer): NamedPartitions[] | undefined {
+  return decodeList(bytes, (cursor) => ({
+    topic: cursor.string(),
+    partitions: cursor.list(() => cursor.integer(4)),
+  }));
+}
+
+export function encodeSubscription(topics: readonly string[]): Buffer {
+  return encodeList(topics.map(encodeString));
+}
+
+export function encodeAssignment(topics: readonly NamedPartitions[]): Buffer {
+  return encodeList(
+    topics.map(({ topic, partitions }) =>
+      Buffer.concat([
+        encodeString(topic),
+        ...[partitions.length, ...partitions].map((value) => encodeInteger(value, 4)),
+      ]),
+    ),
+  );
+}
+
+function decodeList<Item>(bytes: Buffer, readItem: (cursor: Cursor) => Item): Item[] | undefined {
+  const cursor = new Cursor(bytes);
+  const items = cursor.list(() => readItem(cursor));
+  return cursor.isValid ? items : undefined;
+}
+
+/** Version 0, followed by empty user data. */
+function encodeList(items: readonly Buffer[]): Buffer {
+  return Buffer.concat([
+    encodeInteger(0, 2),
+    encodeInteger(items.length, 4),
+    ...items,
+    encodeInteger(0, 4),
+  ]);
+}
+
+function encodeString(text: string): Buffer {
+  return Buffer.concat([encodeInteger(Buffer.byteLength(text), 2), Buffer.from(text)]);
+}
+
+function encodeInteger(value: number, size: 2 | 4): Buffer {
+  const bytes = Buffer.alloc(size);
+  bytes.writeUIntBE(value, 0, size);
+  return bytes;
+}
+
+/** Lengths are read as unsigned, so a negative one runs past the end like any other bad length. */
+class Cursor {
+  readonly #bytes: Buffer;
+  /** Starts after the version. */
+  #at = 2;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  get isValid(): boolean {
+    return this.#at <= this.#bytes.length;
+  }
+
+  integer(size: 2 | 4): number {
+    this.#at += size;
+    return this.isValid ? this.#bytes.readUIntBE(this.#at - size, size) : 0;
+  }
+
+  string(): string {
+    const length = this.integer(2);
+    this.#at += length;
+    return this.#bytes.toString('utf8', this.#at - length, this.#at);
+  }
+
+  list<Item>(readItem: () => Item): Item[] {
+    const items: Item[] = [];
+    for (let left = this.integer(4); left > 0 && this.isValid; left--) items.push(readItem());
+    return items;
+  }
+}
