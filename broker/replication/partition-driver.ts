@@ -15,13 +15,19 @@ import {
   offset,
 } from '../../proto/model/offset.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
-import { type BatchHeader, stampBatch } from '../../proto/records/batch-header.ts';
+import { type BatchHeader, batchHeaders, stampBatch } from '../../proto/records/batch-header.ts';
+import {
+  encodeMarker,
+  isMarkerBatch,
+  type TransactionMarker,
+} from '../../proto/records/control-batch.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
+import { missesMarker } from '../storage/core/transaction-index.ts';
 import type { LogFailure, PartitionLog } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './core/effects.ts';
-import type { Input } from './core/inputs.ts';
+import type { Input, ProducerVerdict } from './core/inputs.ts';
 import { isFollowerBehindLogStart, joinWindowMs } from './core/joining.ts';
 import { needsTicks } from './core/leader.ts';
 import { isCoveredByLease } from './core/leadership-transfer.ts';
@@ -46,7 +52,7 @@ import {
 import { TransferTracker } from './leader/transfer-tracker.ts';
 import type { Leadership, Partition, ProduceOptions } from './partition.ts';
 import type { Additions, LogSubscriber, Replica, ReplicatedBatches } from './replica.ts';
-import { ReplicaLog, type ReplicaLogListener } from './replica-log.ts';
+import { duplicateBelow, ReplicaLog, type ReplicaLogListener } from './replica-log.ts';
 import type { ReplicationStreams } from './replication-streams.ts';
 
 /** The broker-wide services that a replica uses. `ReplicaRuntime` implements them. */
@@ -170,6 +176,12 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return this.state.watermark;
   }
 
+  get lastStableOffset(): Offset {
+    const { log, highWatermark } = this;
+    if (!log.hasTransactions) return highWatermark;
+    return offset(Math.min(highWatermark, log.lastStableOffset ?? log.startOffset));
+  }
+
   get isHighWatermarkCurrent(): boolean {
     return isWatermarkCurrent(this.state);
   }
@@ -279,15 +291,34 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     options: ProduceOptions,
     done: (result: ProduceResult) => void,
   ): void {
-    const verdict = this.log.checkSequence(header);
+    this.#produce(batch, header.lastOffsetDelta + 1, this.log.checkSequence(header), options, done);
+  }
+
+  appendMarker(marker: TransactionMarker, deadlineMs: number): Promise<ProduceResult> {
+    const batch = encodeMarker(marker, Math.floor(this.#node.clock.wall()));
+    const options = { acks: 'all', deadlineMs, expectedOffset: undefined } as const;
+    return new Promise((resolve) =>
+      this.#produce(batch, 1, this.log.checkMarker(marker), options, resolve),
+    );
+  }
+
+  #produce(
+    batch: Buffer,
+    count: number,
+    verdict: ProducerVerdict | undefined,
+    options: ProduceOptions,
+    done: (result: ProduceResult) => void,
+  ): void {
+    const content = isMarkerBatch(batch) ? 'markers' : 'records';
     // A duplicate needs no space, and deduplication comes before every other check (rule 6.9).
-    const rejection = verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length) : undefined;
+    const rejection =
+      verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length, content) : undefined;
     if (verdict === undefined || (rejection !== undefined && rejection !== 'DISK_FULL'))
       return done({ kind: 'failed', code: rejection ?? 'OVERLOADED', outcome: 'not-written' });
     this.step({
       kind: 'produce',
       token: this.#requests.add({ batch: verdict.kind === 'duplicate' ? undefined : batch, done }),
-      count: header.lastOffsetDelta + 1,
+      count,
       acks: options.acks,
       deadlineMs: options.deadlineMs,
       nowMs: this.nowMs,
@@ -312,7 +343,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       acks: options.acks,
       deadlineMs: options.deadlineMs,
       nowMs: this.nowMs,
-      verdict: { kind: 'duplicate', baseOffset: offset(Math.max(0, endOffset - 1)), endOffset },
+      verdict: duplicateBelow(endOffset),
       expectedOffset: undefined,
       isDiskFull: false,
     });
@@ -358,7 +389,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return start;
   }
 
-  /** Applies the topic's retention, which never passes the high watermark. */
+  /** Applies the topic's retention, which never passes the last stable offset. */
   async applyRetention(): Promise<void> {
     if ((await this.log.applyRetention()) > this.state.log.start) this.#onLogStartMoved();
   }
@@ -369,8 +400,19 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     if (run === undefined) return false;
     this.#replicated = run.batches;
     const { endOffset, epochs } = run;
-    const kind = 'replicated';
-    this.step({ kind, stream, leaderEpoch, baseOffset, endOffset, epochs, watermark });
+    this.step({
+      kind: 'replicated',
+      stream,
+      leaderEpoch,
+      baseOffset,
+      endOffset,
+      epochs,
+      watermark,
+      // While the transactions are unknown, the log rejects the append anyway.
+      missesMarker:
+        run.hadMarkers &&
+        missesMarker(this.log.openTransactions() ?? [], batchHeaders(batches.bytes)),
+    });
     return true;
   }
 
@@ -388,6 +430,10 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   onFailure(failure: LogFailure): void {
     this.#node.logFailed(this, failure);
     this.step({ kind: 'log-failed', isDiskFull: failure.code === 'DISK_FULL' });
+  }
+
+  onProducersReplayed(): void {
+    this.#notifyListeners();
   }
 
   onCorruptFile(): void {

@@ -7,6 +7,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import type { TransactionMarker } from '../../proto/records/control-batch.ts';
 import type { ProduceResult } from './core/effects.ts';
 import type { ReadRequest, ReadVerdict } from './core/reading.ts';
 import type { FollowerLag, ReplicaProgress } from './lag-measurement.ts';
@@ -25,6 +26,11 @@ export interface Partition {
   /** Records below this offset are durable under the topic's flush policy. */
   readonly storedOffset: Offset;
   readonly highWatermark: Offset;
+  /**
+   * Every transaction that starts below this offset has its marker below the high watermark. Equals
+   * the log start offset while the replica is rebuilding the state of its transactions.
+   */
+  readonly lastStableOffset: Offset;
   /**
    * True once the high watermark has reached the start of the current leader epoch. Until then, an
    * earlier leader may have acknowledged records above it.
@@ -63,6 +69,12 @@ export interface Partition {
     options: ProduceOptions,
     done: (result: ProduceResult) => void,
   ): void;
+  /**
+   * Synchronously appends a marker, which ends the producer's open transaction if it has one, and
+   * resolves once the high watermark has passed it. Works on a full disk. The caller must make sure
+   * that the marker is not a late copy from an earlier transaction of the same epoch.
+   */
+  appendMarker(marker: TransactionMarker, deadlineMs: number): Promise<ProduceResult>;
   /** Waits until the existing records below `endOffset` meet `options.acks`. Appends nothing. */
   awaitAcks(
     endOffset: Offset,
@@ -122,4 +134,10 @@ type ReadOnlyLog = Pick<
   | 'bytesBetween'
   | 'checkSequence'
   | 'checkAppend'
+  | 'lastStableOffset'
+  | 'hasTransactions'
+  | 'openTransactions'
+  | 'openTransaction'
+  | 'describeProducers'
+  | 'abortedBetween'
 >;

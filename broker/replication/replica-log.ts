@@ -7,9 +7,12 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import type { TransactionMarker } from '../../proto/records/control-batch.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { EpochHistory } from '../storage/core/epoch-history.ts';
-import type { LogRead } from '../storage/log/log-reader.ts';
+import type { ProducerDescription } from '../storage/core/producer-state.ts';
+import { AbortedRanges, type OpenTransaction } from '../storage/core/transaction-index.ts';
+import type { CommittedRead } from '../storage/log/log-transactions.ts';
 import type { LogFailure, LogListener, PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogConfig } from '../storage/log-config.ts';
 import { baseOffsetOf } from './batch-offsets.ts';
@@ -20,11 +23,15 @@ export interface ReadRange {
   readonly maxBytes: number;
   /** No batch that begins at or above this is returned. */
   readonly below: Offset;
+  /** If set, the result lists the aborted transactions, and `below` must not exceed the LSO. */
+  readonly isCommitted?: boolean;
 }
 
 export interface ReplicaLogListener {
   onStored(end: Offset, truncations: number): void;
   onFailure(failure: LogFailure): void;
+  /** The last stable offset is known again. */
+  onProducersReplayed(): void;
   /** A read has hit a corrupt or missing file. */
   onCorruptFile(): void;
 }
@@ -64,6 +71,10 @@ export class ReplicaLog implements LogListener {
     this.#listener?.onFailure(failure);
   }
 
+  onProducersReplayed(): void {
+    this.#listener?.onProducersReplayed();
+  }
+
   /** Defined while a truncation or a verified-epoch write is in flight. Never rejects. */
   get pendingChanges(): Promise<unknown> | undefined {
     if (this.#truncation === undefined && this.#epochWrite === undefined) return undefined;
@@ -81,6 +92,16 @@ export class ReplicaLog implements LogListener {
 
   get storedEnd(): Offset {
     return this.#log.storedEnd;
+  }
+
+  /** Undefined while producer state is being rebuilt. */
+  get lastStableOffset(): Offset | undefined {
+    return this.#log.transactions.lastStableOffset;
+  }
+
+  /** Whether the log has ever held a transactional batch. */
+  get hasTransactions(): boolean {
+    return this.#log.hasTransactions;
   }
 
   get verifiedEpoch(): LeaderEpoch {
@@ -128,8 +149,11 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Returns the error with which an append of this size would be rejected now, if any. */
-  checkAppend(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
-    return this.#truncation === undefined ? this.#log.checkAppend(bytes) : 'OVERLOADED';
+  checkAppend(
+    bytes: number,
+    content?: 'records' | 'markers',
+  ): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
+    return this.#truncation === undefined ? this.#log.checkAppend(bytes, content) : 'OVERLOADED';
   }
 
   /** False if this many more unstored bytes would exceed a memory limit. */
@@ -150,6 +174,44 @@ export class ReplicaLog implements LogListener {
     if (verdict.kind === 'reject') return { kind: 'rejected', code: verdict.code };
     const { baseOffset, lastOffset } = verdict.batch;
     return { kind: 'duplicate', baseOffset: offset(baseOffset), endOffset: offset(lastOffset + 1) };
+  }
+
+  /**
+   * A marker of an outdated epoch must not end a transaction of a later one. Its own transaction has
+   * already ended, so it counts as a duplicate that waits for the log to be committed.
+   */
+  checkMarker({ producerId, producerEpoch }: TransactionMarker): ProducerVerdict | undefined {
+    const producers = this.#truncation === undefined ? this.#log.producers : undefined;
+    if (producers === undefined) return undefined;
+    return producerEpoch < (producers.epochOf(producerId) ?? 0)
+      ? duplicateBelow(this.endOffset)
+      : fresh;
+  }
+
+  /** The transactions without a marker in the log, oldest first. Undefined while they are unknown. */
+  openTransactions(): OpenTransaction[] | undefined {
+    const open = this.#open;
+    return open && [...open.values()];
+  }
+
+  /** The producer's transaction, if it has one without a marker in the log. */
+  openTransaction(producerId: number): OpenTransaction | undefined | 'unknown' {
+    const open = this.#open;
+    return open === undefined ? 'unknown' : open.get(producerId);
+  }
+
+  get #open(): ReadonlyMap<number, OpenTransaction> | undefined {
+    return this.#truncation === undefined ? this.#log.transactions.open : undefined;
+  }
+
+  /** Undefined while producer state is being rebuilt. */
+  describeProducers(): ProducerDescription[] | undefined {
+    return this.#log.producers?.describe();
+  }
+
+  /** The aborted transactions that overlap [from, to), which must end at or below the LSO. */
+  abortedBetween(from: Offset, to: Offset): AbortedRanges {
+    return this.#log.transactions.abortedBetween(from, to);
   }
 
   /** Appends validated batches, one per buffer. If the log rejects them, the replica fails. */
@@ -175,9 +237,13 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Like `read`, for callers that release the result so that its buffers can be reused. */
-  borrow(from: Offset, { maxBytes, below }: ReadRange): LogRead | Promise<LogRead> {
+  borrow(
+    from: Offset,
+    { maxBytes, below, isCommitted }: ReadRange,
+  ): CommittedRead | Promise<CommittedRead> {
     try {
-      const found = this.#log.read({ from, maxBytes, upTo: below });
+      const source = isCommitted === true ? this.#log.transactions : this.#log;
+      const found = source.read({ from, maxBytes, upTo: below });
       return found instanceof Promise ? found.catch(this.corruptFiles.rethrow) : found;
     } catch (error) {
       // Retention may have deleted the offset since the read was decided.
@@ -308,6 +374,11 @@ export class ReplicaLog implements LogListener {
 }
 
 const fresh: ProducerVerdict = { kind: 'fresh' };
+
+/** The verdict that appends nothing, and waits for the records below `endOffset`. */
+export function duplicateBelow(endOffset: Offset): ProducerVerdict {
+  return { kind: 'duplicate', baseOffset: offset(Math.max(0, endOffset - 1)), endOffset };
+}
 
 /**
  * The files of a log in which reads have hit corruption, queued for a prompt scrub. Readers retry

@@ -135,6 +135,8 @@ const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
     'Truncating below the high watermark: committed records were lost in an unclean election. A copy is saved under kept/ in the data directory.',
   'compacted-log-recopied':
     'Copying this compacted log again, because it may differ from the leader after an unclean election. The old log is saved under kept/ in the data directory.',
+  'transaction-marker-missed':
+    'Copying this compacted log again, because the leader may have removed the marker of a transaction that is still open on this replica.',
   'log-discarded':
     'Discarding a log that predates an unclean election, without keeping a copy. It may hold acknowledged records that were lost, but the leader has since deleted all of its offsets.',
   'isr-shrink-proposed': 'Proposing to remove lagging followers from the ISR.',

@@ -10,6 +10,7 @@ import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { EpochHistory, EpochStart } from './core/epoch-history.ts';
 import { isWellFormed, readTrustedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
+import type { AbortedTransaction, TransactionSnapshot } from './core/transaction-index.ts';
 
 /** A batch boundary, as an offset and as a byte position within a segment. */
 export interface LogPosition {
@@ -53,9 +54,18 @@ export interface LogMetadata {
   readonly damage: LogDamage | undefined;
   /** A process crashed while stored records were only in the page cache. Cleared on next use. */
   readonly reliedOnPageCache: boolean;
+  /** Whether the log has ever held a transaction. If not, its LSO is known without a snapshot. */
+  readonly hasTransactions: boolean;
 }
 
-const flags = { os: 1, truncating: 2, damaged: 4, cached: 8, verifiedEnd: 16 } as const;
+const flags = {
+  os: 1,
+  truncating: 2,
+  damaged: 4,
+  cached: 8,
+  verifiedEnd: 16,
+  transactions: 32,
+} as const;
 const version = 1;
 
 export function newLogMetadata(
@@ -76,6 +86,7 @@ export function newLogMetadata(
     epochs: [],
     damage: undefined,
     reliedOnPageCache: false,
+    hasTransactions: false,
   };
 }
 
@@ -100,7 +111,8 @@ export function mayLackRecords(
  * | bytes | field |
  * |---|---|
  * | 1 | version, 1 |
- * | 1 | flags: 1 flush=os, 2 truncating, 4 damaged, 8 relied on page cache, 16 has verified end |
+ * | 1 | flags: 1 flush=os, 2 truncating, 4 damaged, 8 relied on page cache, 16 has verified end, |
+ * | | 32 has transactions |
  * | 8 × 9 | the `numbers` below |
  * | 8 × 2 | only if damaged: first bad offset, and the log end offset at that time |
  * | 8 | only if flagged: the verified end |
@@ -129,6 +141,7 @@ export function encodeLogMetadata(metadata: LogMetadata): Buffer {
     (metadata.isTruncating ? flags.truncating : 0) |
     (metadata.damage === undefined ? 0 : flags.damaged) |
     (metadata.verifiedEnd === undefined ? 0 : flags.verifiedEnd) |
+    (metadata.hasTransactions ? flags.transactions : 0) |
     (metadata.reliedOnPageCache ? flags.cached : 0);
   let at = 2;
   for (const number of numbers) at = bytes.writeBigInt64BE(BigInt(number), at);
@@ -189,6 +202,7 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
     epochs: decodeEpochs(bytes.subarray(at, end)),
     damage,
     reliedOnPageCache: (flagBits & flags.cached) !== 0,
+    hasTransactions: (flagBits & flags.transactions) !== 0,
   };
 }
 
@@ -222,29 +236,28 @@ function decodeEpochs(bytes: Buffer): EpochHistory {
   return epochs;
 }
 
-const snapshotVersion = 1;
+const snapshotVersions = { plain: 1, transactional: 2 } as const;
 const snapshotHeaderBytes = 21;
 
 /**
  * | bytes | field |
  * |---|---|
- * | 1 | version, 1 |
+ * | 1 | version: 2 if the log has held a transaction, otherwise 1 |
  * | 8, 8 | end offset covered, largest timestamp in the log |
  * | 4 | number of producers |
+ * | … | only in version 2: the transactions, as in `encodeTransactions` |
  * | … | the producers, as in `core/packed-producers.ts` |
  * | 4 | CRC-32C of the preceding bytes |
  */
 export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
-  const { producers } = snapshot;
-  const end = snapshotHeaderBytes + producers.bytes.length;
-  const bytes = Buffer.allocUnsafe(end + 4);
-  bytes[0] = snapshotVersion;
-  writeInt64(bytes, snapshot.endOffset, 1);
-  writeInt64(bytes, snapshot.largestTimestamp, 9);
-  bytes.writeUInt32BE(producers.count, 17);
-  bytes.set(producers.bytes, snapshotHeaderBytes);
-  bytes.writeUInt32BE(crc32c(bytes.subarray(0, end)), end);
-  return bytes;
+  const { producers, transactions } = snapshot;
+  const header = Buffer.allocUnsafe(snapshotHeaderBytes);
+  header[0] = transactions === undefined ? snapshotVersions.plain : snapshotVersions.transactional;
+  writeInt64(header, snapshot.endOffset, 1);
+  writeInt64(header, snapshot.largestTimestamp, 9);
+  header.writeUInt32BE(producers.count, 17);
+  const section = transactions === undefined ? [] : [encodeTransactions(transactions)];
+  return withChecksum([header, ...section, producers.bytes]);
 }
 
 /**
@@ -253,18 +266,96 @@ export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
  */
 export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   const end = bytes.length - 4;
-  if (end < snapshotHeaderBytes || bytes[0] !== snapshotVersion) return undefined;
-  if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
-  const producers = {
-    count: bytes.readUInt32BE(17),
-    bytes: bytes.subarray(snapshotHeaderBytes, end),
-  };
+  if (end < snapshotHeaderBytes || !hasValidChecksum(bytes)) return undefined;
+  const body = bytes.subarray(snapshotHeaderBytes, end);
+  const section =
+    bytes[0] === snapshotVersions.transactional ? decodeTransactions(body) : undefined;
+  if (section === undefined && bytes[0] !== snapshotVersions.plain) return undefined;
+  const producers = { count: bytes.readUInt32BE(17), bytes: section?.rest ?? body };
   if (!isWellFormed(producers)) return undefined;
   return {
     endOffset: readTrustedInt64(bytes, 1),
     largestTimestamp: readTrustedInt64(bytes, 9),
     producers,
+    transactions: section?.transactions,
   };
+}
+
+/** The lengths of the two lists, then the fields of their entries, as 8 bytes each. */
+function encodeTransactions({ open, unstable }: TransactionSnapshot): Buffer {
+  return encodeNumbers([
+    open.length,
+    unstable.length,
+    ...open.flatMap((entry) => [
+      entry.producerId,
+      entry.producerEpoch,
+      entry.firstOffset,
+      Math.floor(entry.openedAtMs),
+    ]),
+    ...unstable.flatMap((entry) => [entry.firstOffset, entry.markerOffset]),
+  ]);
+}
+
+function decodeTransactions(
+  bytes: Buffer,
+): { readonly transactions: TransactionSnapshot; readonly rest: Buffer } | undefined {
+  if (bytes.length < 16) return undefined;
+  const next = numberReader(bytes);
+  const [openCount, unstableCount] = [next(), next()];
+  const size = 8 * (2 + 4 * openCount + 2 * unstableCount);
+  if (openCount < 0 || unstableCount < 0 || size > bytes.length) return undefined;
+  const open = Array.from({ length: openCount }, () => ({
+    producerId: next(),
+    producerEpoch: next(),
+    firstOffset: next(),
+    openedAtMs: next(),
+  }));
+  const unstable = Array.from({ length: unstableCount }, () => ({
+    firstOffset: next(),
+    markerOffset: next(),
+  }));
+  return { transactions: { open, unstable, unsavedAborts: [] }, rest: bytes.subarray(size) };
+}
+
+const abortedTransactionBytes = 37;
+
+/** A version byte (1), the four fields as 8 bytes each, and a CRC-32C. */
+export function encodeAbortedTransaction(aborted: AbortedTransaction): Buffer {
+  const { producerId, firstOffset, markerOffset, laterStart } = aborted;
+  return withChecksum([
+    Buffer.of(1),
+    encodeNumbers([producerId, firstOffset, markerOffset, laterStart]),
+  ]);
+}
+
+/** Returns undefined if the bytes are corrupt. */
+export function decodeAbortedTransaction(bytes: Buffer): AbortedTransaction | undefined {
+  if (bytes.length !== abortedTransactionBytes || bytes[0] !== 1 || !hasValidChecksum(bytes))
+    return undefined;
+  const next = numberReader(bytes.subarray(1));
+  return { producerId: next(), firstOffset: next(), markerOffset: next(), laterStart: next() };
+}
+
+function encodeNumbers(numbers: readonly number[]): Buffer {
+  const bytes = Buffer.allocUnsafe(8 * numbers.length);
+  for (const [index, number] of numbers.entries()) writeInt64(bytes, number, 8 * index);
+  return bytes;
+}
+
+/** Returns a function that reads the next 8-byte number on each call. */
+function numberReader(bytes: Buffer): () => number {
+  let index = 0;
+  return () => readTrustedInt64(bytes, 8 * index++);
+}
+
+function withChecksum(parts: readonly Buffer[]): Buffer {
+  const bytes = Buffer.concat([...parts, Buffer.alloc(4)]);
+  bytes.writeUInt32BE(crc32c(bytes.subarray(0, -4)), bytes.length - 4);
+  return bytes;
+}
+
+function hasValidChecksum(bytes: Buffer): boolean {
+  return crc32c(bytes.subarray(0, -4)) === bytes.readUInt32BE(bytes.length - 4);
 }
 
 /** How far a log has been compacted. Losing it only costs an extra pass over the whole log. */
@@ -281,19 +372,14 @@ const cleanerCheckpointBytes = 29;
 
 /** A version byte (1), the three fields as 8 bytes each, and a CRC-32C. */
 export function encodeCleanerCheckpoint(checkpoint: CleanerCheckpoint): Buffer {
-  const bytes = Buffer.alloc(cleanerCheckpointBytes);
-  bytes[0] = 1;
-  writeInt64(bytes, checkpoint.cleanedTo, 1);
-  writeInt64(bytes, checkpoint.cleanBytes, 9);
-  writeInt64(bytes, checkpoint.nextHorizonMs, 17);
-  bytes.writeUInt32BE(crc32c(bytes.subarray(0, 25)), 25);
-  return bytes;
+  const { cleanedTo, cleanBytes, nextHorizonMs } = checkpoint;
+  return withChecksum([Buffer.of(1), encodeNumbers([cleanedTo, cleanBytes, nextHorizonMs])]);
 }
 
 /** Returns undefined if the bytes are corrupt. */
 export function decodeCleanerCheckpoint(bytes: Buffer): CleanerCheckpoint | undefined {
   if (bytes.length !== cleanerCheckpointBytes || bytes[0] !== 1) return undefined;
-  if (crc32c(bytes.subarray(0, 25)) !== bytes.readUInt32BE(25)) return undefined;
+  if (!hasValidChecksum(bytes)) return undefined;
   const cleanedTo = readInt64(bytes, 1);
   const cleanBytes = readInt64(bytes, 9);
   const nextHorizonMs = readInt64(bytes, 17);

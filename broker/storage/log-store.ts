@@ -1,21 +1,26 @@
 /**
  * The logs' tables in the `meta` key-value store: metadata, active flags, producer snapshots,
- * cleaner checkpoints, pending removals and a few per-directory values.
+ * aborted transactions, cleaner checkpoints, pending removals and a few per-directory values.
  *
  * Commits apply in call order and are durable when they resolve. A failed commit is fatal to the
  * node, so callers must not catch it and continue (rule B5.2).
  */
+
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
+import type { AbortedTransaction } from './core/transaction-index.ts';
 import type { IoWatchdog } from './flush/io-watchdog.ts';
-import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey, logName } from './log-key.ts';
 import {
   type CleanerCheckpoint,
+  decodeAbortedTransaction,
   decodeCleanerCheckpoint,
   decodeLogMetadata,
   decodeProducers,
+  encodeAbortedTransaction,
   encodeCleanerCheckpoint,
   encodeLogMetadata,
   encodeProducers,
@@ -29,10 +34,18 @@ export const logTables = [
   'log-node',
   'log-compaction',
   'log-removed',
+  'log-aborted',
 ] as const;
 
-const [metadataTable, activeTable, producerTable, nodeTable, cleanerTable, removalTable] =
-  logTables;
+const [
+  metadataTable,
+  activeTable,
+  producerTable,
+  nodeTable,
+  cleanerTable,
+  removalTable,
+  abortedTable,
+] = logTables;
 const empty = Buffer.alloc(0);
 type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files';
 
@@ -61,7 +74,10 @@ export class LogChanges {
     return this;
   }
 
-  /** Saves a producer snapshot and deletes the snapshots that end below `keepFrom`. */
+  /**
+   * Saves a producer snapshot and deletes the snapshots that end below `keepFrom`. Also saves the
+   * aborts below it, which a replay from the snapshot would not find.
+   */
   producers(key: LogKey, snapshot: ProducerSnapshot, keepFrom: number): this {
     if (keepFrom > 0)
       this.list.push({
@@ -71,13 +87,30 @@ export class LogChanges {
       });
     const value = encodeProducers(snapshot);
     this.list.push({ table: producerTable, key: encodeLogKeyAt(key, snapshot.endOffset), value });
+    for (const aborted of snapshot.transactions?.unsavedAborts ?? []) {
+      this.list.push({
+        table: abortedTable,
+        key: encodeLogKeyAt(key, aborted.markerOffset),
+        value: encodeAbortedTransaction(aborted),
+      });
+    }
     return this;
   }
 
-  /** Deletes the producer snapshots that extend past `end`. */
+  /** Deletes the producer snapshots and the aborted transactions that extend past `end`. */
   truncateProducers(key: LogKey, end: number): this {
     const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
     this.list.push({ table: producerTable, key: encodeLogKeyAt(key, end + 1), removeTo });
+    return this.removeAborts(key, end, Number.MAX_SAFE_INTEGER);
+  }
+
+  /** Deletes the aborted transactions whose markers lie in [from, to). */
+  removeAborts(key: LogKey, from: number, to: number): this {
+    this.list.push({
+      table: abortedTable,
+      key: encodeLogKeyAt(key, from),
+      removeTo: encodeLogKeyAt(key, to),
+    });
     return this;
   }
 
@@ -98,7 +131,7 @@ export class LogChanges {
       key: encodeLogKeyAt(key, 0),
       removeTo: encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER),
     });
-    return this;
+    return this.removeAborts(key, 0, Number.MAX_SAFE_INTEGER);
   }
 
   /** Records whether the files of a deleted log still have to be removed. */
@@ -206,6 +239,21 @@ export class LogStore {
       if (snapshot !== undefined) return snapshot;
     }
     return undefined;
+  }
+
+  /** The saved aborts whose markers lie in [from, to), in order. Throws if one is corrupt. */
+  *aborts(key: LogKey, from: number, to: number): Iterable<AbortedTransaction> {
+    if (from >= to) return;
+    const range = { from: encodeLogKeyAt(key, from), to: encodeLogKeyAt(key, to) };
+    for (const { value } of this.#store.range(abortedTable, range)) {
+      const aborted = decodeAbortedTransaction(value);
+      if (aborted === undefined)
+        throw new HighwaterError(
+          'DAMAGED_LOG',
+          `the list of aborted transactions of log ${logName(key)} is corrupt; reassign the partition to rebuild this replica`,
+        );
+      yield aborted;
+    }
   }
 
   /** The end offsets of a log's producer snapshots, ascending. */

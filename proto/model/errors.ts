@@ -140,6 +140,15 @@ export const errorTable = {
     'ABORTED',
     'The log end offset differs from the offset that the conditional append expected.',
   ),
+  // Transactions
+  INVALID_TRANSACTION_STATE: permanent(
+    'FAILED_PRECONDITION',
+    "The request is not allowed in the current state of the producer's transaction.",
+  ),
+  CONCURRENT_TRANSACTIONS: transient(
+    'ABORTED',
+    "The producer's previous transaction is still being completed.",
+  ),
   // Reading
   OFFSET_OUT_OF_RANGE: permanent('OUT_OF_RANGE', 'The offset lies outside the retained log.'),
   OFFSET_NOT_AVAILABLE: transient(

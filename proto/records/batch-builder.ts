@@ -3,7 +3,13 @@
  * record. A record that does not fit leaves the batch unchanged.
  */
 import { invariant } from '../model/invariant.ts';
-import { batchHeaderBytes, batchMagic, batchPrefixBytes, layout } from './batch-layout.ts';
+import {
+  attributeBits,
+  batchHeaderBytes,
+  batchMagic,
+  batchPrefixBytes,
+  layout,
+} from './batch-layout.ts';
 import type { CompressionCodec } from './compression/codec.ts';
 import { crc32c } from './crc32c.ts';
 import { writeInt64 } from './int64.ts';
@@ -31,6 +37,8 @@ export interface BatchSeal {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
+  /** Whether the batch belongs to the producer's current transaction. */
+  readonly isTransactional?: boolean | undefined;
   /** Used if it makes the batch smaller. */
   readonly codec?: CompressionCodec | undefined;
 }
@@ -135,7 +143,9 @@ export class BatchBuilder extends RecordWriter {
     return this.baseHigh * lowRange + this.baseLow;
   }
 
-  private writeHeader(batch: Buffer, attributes: number, seal: BatchSeal): Buffer {
+  private writeHeader(batch: Buffer, codecId: number, seal: BatchSeal): Buffer {
+    const attributes =
+      seal.isTransactional === true ? codecId | attributeBits.transactional : codecId;
     writeInt64(batch, 0, layout.baseOffset);
     batch.writeInt32BE(batch.length - batchPrefixBytes, layout.batchLength);
     batch.writeInt32BE(-1, layout.leaderEpoch);

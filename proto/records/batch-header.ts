@@ -8,6 +8,8 @@
  *
  * `readBatchHeader` does not verify the checksum. Use `crcMatches` or `nextBatch` for that.
  */
+
+import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 import { type LeaderEpoch, type Offset, offset } from '../model/offset.ts';
 import { type BatchError, batchError } from './batch-error.ts';
@@ -185,4 +187,21 @@ export interface BatchStamp {
 export function stampBatch(bytes: Buffer, at: number, stamp: BatchStamp): void {
   writeInt64(bytes, stamp.baseOffset, at + layout.baseOffset);
   bytes.writeInt32BE(stamp.leaderEpoch, at + layout.leaderEpoch);
+}
+
+/** Replaces the attributes of a whole batch in place, and updates its checksum. */
+export function setAttributes(batch: Buffer, attributes: number): Buffer {
+  batch.writeUInt16BE(attributes, layout.attributes);
+  batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
+  return batch;
+}
+
+/** The headers of consecutive batches that have already been validated. */
+export function* batchHeaders(batches: Buffer): Generator<BatchHeader> {
+  for (let at = 0; at < batches.length; ) {
+    const header = readBatchHeader(batches, at);
+    invariant(header.kind === 'batch', 'a validated batch must have a valid header');
+    yield header;
+    at += header.byteLength;
+  }
 }

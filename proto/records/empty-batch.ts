@@ -1,5 +1,13 @@
 /** Batches without records. Compaction leaves them so that a log's offsets have no gaps. */
-import { batchHeaderBytes, batchMagic, batchPrefixBytes, layout } from './batch-layout.ts';
+
+import type { BatchHeader } from './batch-header.ts';
+import {
+  attributeBits,
+  batchHeaderBytes,
+  batchMagic,
+  batchPrefixBytes,
+  layout,
+} from './batch-layout.ts';
 import { crc32c } from './crc32c.ts';
 import { readInt64, writeInt64 } from './int64.ts';
 
@@ -10,6 +18,19 @@ export interface EmptySpan {
   readonly lastOffset: number;
   readonly leaderEpoch: number;
   readonly maxTimestamp: number;
+  /** Whether compaction removed a transaction marker from the span. */
+  readonly hadMarkers?: boolean;
+}
+
+/** The delete horizon bit has no other meaning in an empty batch, and clients ignore it there. */
+const hadMarkersAttributes = attributeBits.deleteHorizon;
+
+/**
+ * Whether this empty batch stands in for transaction markers. In the log that dropped them, no
+ * earlier batch is transactional any more.
+ */
+export function replacesMarkers(header: Pick<BatchHeader, 'attributes' | 'recordCount'>): boolean {
+  return header.recordCount === 0 && header.attributes === hadMarkersAttributes;
 }
 
 /** A batch without records and without a producer. */
@@ -19,6 +40,7 @@ export function emptyBatch(span: EmptySpan): Buffer {
   bytes.writeInt32BE(batchHeaderBytes - batchPrefixBytes, layout.batchLength);
   bytes.writeInt32BE(span.leaderEpoch, layout.leaderEpoch);
   bytes[layout.magic] = batchMagic;
+  if (span.hadMarkers === true) bytes.writeUInt16BE(hadMarkersAttributes, layout.attributes);
   bytes.writeInt32BE(span.lastOffset - span.baseOffset, layout.lastOffsetDelta);
   writeInt64(bytes, span.maxTimestamp, layout.baseTimestamp);
   writeInt64(bytes, span.maxTimestamp, layout.maxTimestamp);

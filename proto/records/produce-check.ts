@@ -2,14 +2,15 @@
  * Validates a produced batch before it is appended (bad-input cases F14 to F16). Only the header
  * and checksum are checked. Consumers validate the records when they decode them.
  *
- * Producers may set no attribute other than the codec. The base offset and leader epoch that they
- * send are overwritten.
+ * Producers may set only the codec and the transactional attribute. The base offset and leader
+ * epoch that they send are overwritten.
  */
 import { limits } from '../model/limits.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
 import { attributeBits, batchHeaderBytes, minRecordBytes } from './batch-layout.ts';
 import { decompressionLimit } from './compression/codecs.ts';
+import { isTransactional } from './control-batch.ts';
 
 export interface ProduceLimits {
   /** The topic's `max.message.bytes`, applied to the batch as sent. */
@@ -74,13 +75,13 @@ function checkAttributes(header: BatchHeader): BatchError | undefined {
   if ((attributes & attributeBits.control) !== 0) {
     return batchError('INVALID_RECORD', 'a client may not write control batches');
   }
-  if ((attributes & attributeBits.transactional) !== 0) {
-    return batchError('INVALID_RECORD', 'transactional batches are not supported');
+  if (isTransactional(header) && header.producerId < 0) {
+    return batchError('INVALID_RECORD', 'a transactional batch needs a producer ID');
   }
   if ((attributes & attributeBits.logAppendTime) !== 0) {
     return batchError('INVALID_RECORD', 'a client may not set the log append time attribute');
   }
-  if ((attributes & ~attributeBits.codec) !== 0) {
+  if ((attributes & ~(attributeBits.codec | attributeBits.transactional)) !== 0) {
     return batchError('INVALID_RECORD', `unknown batch attributes 0x${attributes.toString(16)}`);
   }
   return undefined;

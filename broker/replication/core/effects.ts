@@ -285,7 +285,7 @@ export type PartitionEvent =
       readonly watermark: Offset;
     }
   | {
-      readonly event: 'compacted-log-recopied';
+      readonly event: 'compacted-log-recopied' | 'transaction-marker-missed';
       readonly leaderEpoch: LeaderEpoch;
       readonly logEnd: Offset;
     }

@@ -139,6 +139,7 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
       effects.push({ kind: 'close-stream', stream: role.stream });
       return;
     }
+    if (input.missesMarker === true) return recopyTransactions(state, role, effects);
     for (const entry of input.epochs) {
       if (entry.epoch > (lastEpoch(log) ?? -1)) log.history.push(entry);
     }
@@ -148,6 +149,20 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
     report(state, role, effects);
   }
   raiseWatermark(state, input.watermark, effects);
+}
+
+/**
+ * Without its marker, a transaction's records here are neither committed nor aborted, while the
+ * leader's copies have been resolved. Discarding the log is safe, because it ends below what the
+ * leader has compacted, and so below the leader's high watermark.
+ */
+function recopyTransactions(state: PartitionState, role: Follower, effects: Effect[]): void {
+  const { start, end: logEnd } = state.log;
+  effects.push({
+    kind: 'event',
+    event: { event: 'transaction-marker-missed', leaderEpoch: role.epoch, logEnd },
+  });
+  restartLog(state, role, start, effects);
 }
 
 /** Checks for offset gaps and decreasing epochs, which the batch checksum does not cover. */

@@ -17,6 +17,7 @@ import type {
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
+import type { ProducerRejection } from '../../storage/core/producer-state.ts';
 import type { OpenResponse } from './effects.ts';
 import type { PartitionMetadata } from './metadata.ts';
 
@@ -83,14 +84,7 @@ export interface Produce {
 export type ProducerVerdict =
   | { readonly kind: 'fresh' }
   | { readonly kind: 'duplicate'; readonly baseOffset: Offset; readonly endOffset: Offset }
-  | {
-      readonly kind: 'rejected';
-      readonly code:
-        | 'OUT_OF_ORDER_SEQUENCE'
-        | 'PRODUCER_FENCED'
-        | 'UNKNOWN_PRODUCER'
-        | 'DUPLICATE_SEQUENCE';
-    };
+  | { readonly kind: 'rejected'; readonly code: ProducerRejection };
 
 /** Everything below `end` is stored: flushed, or just written if the topic has `flush=os`. */
 export interface LogStored {
@@ -241,6 +235,8 @@ export interface Replicated {
   /** The epochs of these batches, each with its first offset among them. */
   readonly epochs: EpochHistory;
   readonly watermark: Offset;
+  /** True if the leader may have compacted away the marker of a transaction that is open here. */
+  readonly missesMarker?: boolean;
 }
 
 /** On a follower: the stream has closed. It is reopened on `leader-reachable`. */

@@ -1,7 +1,8 @@
 /** A follower's validation of replicated batches: checksums, offsets and epochs (rule B2.9). */
 import { leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
-import { sliceEmptyBatch } from '../../../proto/records/empty-batch.ts';
+import { decodeMarker, isControl } from '../../../proto/records/control-batch.ts';
+import { replacesMarkers, sliceEmptyBatch } from '../../../proto/records/empty-batch.ts';
 import type { EpochHistory, EpochStart } from '../../storage/core/epoch-history.ts';
 import type { ReplicatedBatches } from '../replica.ts';
 
@@ -10,6 +11,8 @@ export interface ValidatedBatches {
   readonly epochs: EpochHistory;
   /** One view for each batch. */
   readonly batches: readonly Buffer[];
+  /** Whether any batch stands in for compacted transaction markers. */
+  readonly hadMarkers: boolean;
 }
 
 /** Splits and validates the batches. Returns undefined if any of them is invalid. */
@@ -20,9 +23,12 @@ export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | 
   let end: Offset = batches.baseOffset;
   let epoch = -1;
   let at = 0;
+  let hadMarkers = false;
   while (at < bytes.length) {
     const batch = nextBatch(bytes, at);
     if (batch.kind !== 'batch') return undefined;
+    if (isControl(batch) && decodeMarker(bytes, batch) === undefined) return undefined;
+    hadMarkers ||= replacesMarkers(batch);
     // Offsets are contiguous even in a compacted log, where empty batches fill the gaps.
     const isFirst = at === 0;
     const continues = isFirst
@@ -43,5 +49,5 @@ export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | 
     end = (batch.lastOffset + 1) as Offset;
     at += batch.byteLength;
   }
-  return { endOffset: end, epochs, batches: views };
+  return { endOffset: end, epochs, batches: views, hadMarkers };
 }

@@ -8,14 +8,24 @@
  * - A merged empty batch never spans more than one leader epoch.
  * - A batch that cannot be decoded or rewritten is "stuck" and passes through unchanged. No later
  *   tombstone is dropped in this pass, since that batch may hold an older record of its key.
+ * - No output batch is transactional data: aborted batches are emptied, and committed ones become
+ *   ordinary batches. A marker is dropped only once an earlier pass has durably done so below it.
  */
-import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+
+import { invariant } from '../../../proto/model/invariant.ts';
+import {
+  type BatchHeader,
+  batchHeaders,
+  setAttributes,
+} from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
-import { type EmptySpan, emptyBatch } from '../../../proto/records/empty-batch.ts';
+import { isControl, isTransactional } from '../../../proto/records/control-batch.ts';
+import { type EmptySpan, emptyBatch, replacesMarkers } from '../../../proto/records/empty-batch.ts';
 import { validateRecords } from '../../../proto/records/open-batch.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-policy.ts';
 import type { OffsetMap } from '../core/offset-map.ts';
+import { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords, readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
 import { hashKey } from './offset-map-builder.ts';
@@ -27,11 +37,16 @@ export interface CompactionPass {
   /** The map covers the dirty records below this offset. */
   readonly mapEnd: number;
   readonly nowMs: number;
-  /** Below this offset, an earlier pass has already removed the records that tombstones delete. */
+  /**
+   * Below this offset, an earlier pass has already removed the records that tombstones delete, and
+   * resolved the batches that markers decide.
+   */
   readonly dropTombstonesBelow: number;
   readonly deleteRetentionMs: number;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
+  /** The aborted transactions in the segments of the pass. */
+  readonly aborted: AbortedRanges;
   /** The last offset of the latest stuck batch, or -1. Updated by the filters. */
   stuckAt: number;
 }
@@ -88,16 +103,14 @@ export class BatchFilter {
     return this.#dropped;
   }
 
-  *take(batch: InputBatch): Pausable<void> {
+  *take(input: InputBatch): Pausable<void> {
+    if (isControl(input.header)) return this.#takeMarker(input);
+    const batch = isTransactional(input.header) ? this.#resolve(input) : input;
     const { header, chunk } = batch;
-    if (header.recordCount === 0) {
-      this.#takeEmpty(batch, batchBytes(batch));
-      return;
-    }
-    const isControl = (header.attributes & attributeBits.control) !== 0;
-    const span = isControl ? undefined : validateRecords(chunk, header);
-    if (span === undefined || 'kind' in span) {
-      if (!isControl) this.#pass.stuckAt = header.lastOffset;
+    if (header.recordCount === 0) return this.#takeEmpty(batch, batchBytes(batch));
+    const span = validateRecords(chunk, header);
+    if ('kind' in span) {
+      this.#pass.stuckAt = header.lastOffset;
       this.#emitBatch(batchBytes(batch), header);
       return;
     }
@@ -107,6 +120,28 @@ export class BatchFilter {
   /** Emits any buffered empty batch. Call after the last `take`. */
   finish(): void {
     this.#flushEmptyRun();
+  }
+
+  #takeMarker(batch: InputBatch): void {
+    const { header } = batch;
+    if (header.lastOffset >= this.#pass.dropTombstonesBelow)
+      return this.#emitBatch(batchBytes(batch), header);
+    this.#hasChanged = true;
+    this.#takeEmpty(batch, undefined);
+  }
+
+  /** Applies a finished transaction's outcome to one of its batches, without decoding records. */
+  #resolve(batch: InputBatch): InputBatch {
+    const { attributes, recordCount } = batch.header;
+    const isAborted = this.#pass.aborted.find(batch.header) !== undefined;
+    this.#hasChanged = true;
+    if (isAborted) this.#dropped += recordCount;
+    const chunk = isAborted
+      ? stripRecords(batch.chunk, batch.header)
+      : setAttributes(Buffer.from(batchBytes(batch)), attributes & ~attributeBits.transactional);
+    const [header] = batchHeaders(chunk);
+    invariant(header !== undefined, 'a resolved batch must have a header');
+    return { header, chunk };
   }
 
   *#takeRecords(batch: InputBatch, span: RecordSpan): Pausable<void> {
@@ -160,6 +195,7 @@ export class BatchFilter {
       this.#emitBatch(original ?? stripRecords(chunk, header), header);
       return;
     }
+    const hadMarkers = isControl(header) || replacesMarkers(header);
     const run = this.#emptyRun;
     const fits =
       run !== undefined &&
@@ -168,6 +204,7 @@ export class BatchFilter {
     if (fits) {
       run.batches++;
       run.span.lastOffset = header.lastOffset;
+      run.span.hadMarkers ||= hadMarkers;
       run.span.maxTimestamp = Math.max(run.span.maxTimestamp, header.maxTimestamp);
       return;
     }
@@ -176,7 +213,7 @@ export class BatchFilter {
     // If the header names a producer that no longer needs it, rebuild it without the producer.
     const first =
       header.producerId < 0 && original !== undefined ? Buffer.from(original) : undefined;
-    const span = { baseOffset, lastOffset, leaderEpoch, maxTimestamp };
+    const span = { baseOffset, lastOffset, leaderEpoch, maxTimestamp, hadMarkers };
     this.#emptyRun = { span, first, batches: 1 };
   }
 

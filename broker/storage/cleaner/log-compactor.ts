@@ -1,5 +1,5 @@
 /**
- * Compacts the sealed segments below a log's high watermark, like Kafka's LogCleaner.
+ * Compacts the sealed segments below a log's last stable offset, like Kafka's LogCleaner.
  *
  * A pass maps the keys of the dirty section to their latest offsets, as far as memory allows. It
  * then rewrites the segments in groups, oldest first, and swaps each group in once it is flushed.
@@ -40,7 +40,7 @@ export interface CompactionRequest {
   readonly throttle: TokenBucket;
   /** Memory for the offset map of one pass. */
   readonly maxMapBytes: number;
-  /** True if every replica has the tombstones below the current high watermark. */
+  /** True if every replica has the tombstones and markers below the current high watermark. */
   readonly mayDropTombstones: boolean;
 }
 
@@ -123,7 +123,8 @@ class ProgressTracker {
     if (before.stuckAt < 0 && after.stuckAt < log.logStartOffset) {
       // A segment that was already clean may come from a swap that a crashed process never synced.
       await this.#context.fs.syncDirectory(log.folder);
-      await log.saveMetadata(new LogChanges().cleanerCheckpoint(log.key, after));
+      const changes = new LogChanges().cleanerCheckpoint(log.key, after);
+      await log.saveMetadata(log.transactions.removeAbortsBelow(changes, after.cleanedTo));
       return;
     }
     const stuckAt = Math.max(before.stuckAt, after.stuckAt);
@@ -200,7 +201,8 @@ class Compaction {
     const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
     const map = new OffsetMap(maxMapBytes);
     const options = { handles, clock, throttle, loadCodecs: true };
-    const built = await buildOffsetMap(map, { segments: sealed, from }, options);
+    const aborted = log.transactions.abortedBetween(0, plan.end);
+    const built = await buildOffsetMap(map, { segments: sealed, from, aborted }, options);
     if (built.kind === 'stopped') return 'stopped';
     if (built.kind === 'damaged') return this.#reportDamage(built.path, built.reason);
 
@@ -213,6 +215,7 @@ class Compaction {
       dropTombstonesBelow: mayDropTombstones ? (checkpoint?.cleanedTo ?? 0) : 0,
       deleteRetentionMs: compaction.deleteRetentionMs,
       remembered: await this.#findRememberedBatches(segments, plan.end),
+      aborted,
       stuckAt: -1,
     };
     const covered = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
@@ -237,7 +240,7 @@ class Compaction {
       { ...compaction, segmentBytes },
       {
         segments: described,
-        highWatermark: Math.min(log.highWatermark, this.#highWatermark),
+        highWatermark: Math.min(log.transactions.lastStableOffset ?? 0, this.#highWatermark),
         flushedTo: log.recoveryPoint.segmentBase,
         cleanedTo,
         nextHorizonMs,
@@ -258,14 +261,21 @@ class Compaction {
    */
   async #findRememberedBatches(segments: SegmentSet, end: number): Promise<ReadonlySet<number>> {
     const context = this.#context;
-    const { key, config, highWatermark } = this.#log;
+    const { key, config, highWatermark, hasTransactions } = this.#log;
     const from = context.store.snapshotEnds(key).find((at) => at >= end && at <= highWatermark);
     const snapshot = from === undefined ? undefined : context.store.producersAt(key, from);
     const producers =
       snapshot !== undefined && snapshot.endOffset >= end
         ? new ProducerState(producerSettings(context, config), snapshot)
         : await this.#log.runOperation(() =>
-            replayProducers(context, { key, segments, config, end, failIfUnreadable: true }),
+            replayProducers(context, {
+              key,
+              segments,
+              config,
+              end,
+              hasTransactions,
+              failIfUnreadable: true,
+            }),
           );
     const entries = [...unpackProducers(producers.snapshot(end).producers)];
     return new Set(entries.flatMap((entry) => entry.batches.map((batch) => batch.baseOffset)));

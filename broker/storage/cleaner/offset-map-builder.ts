@@ -1,9 +1,10 @@
 /** Builds a compaction pass's map from each key in the dirty section to its latest offset. */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { attributeBits } from '../../../proto/records/batch-layout.ts';
+import { isControl } from '../../../proto/records/control-batch.ts';
 import { validateRecords } from '../../../proto/records/open-batch.ts';
 import { keyHashBytes, type OffsetMap } from '../core/offset-map.ts';
+import { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords } from './batch-rewrite.ts';
 import {
@@ -18,6 +19,8 @@ export interface DirtySection {
   /** Oldest first. */
   readonly segments: readonly (ScannedSegment & { readonly endOffset: number })[];
   readonly from: number;
+  /** Aborted records are left out of the map, or they would supersede committed ones. */
+  readonly aborted: AbortedRanges;
 }
 
 /** If built, the map covers the dirty records below `mapEnd`. */
@@ -40,7 +43,8 @@ export async function buildOffsetMap(
       'continue' | 'stop'
     > {
       if (batch.header.lastOffset < dirty.from) return 'continue';
-      fullAt = yield* putKeys(map, batch, dirty.from);
+      if (dirty.aborted.find(batch.header) === undefined)
+        fullAt = yield* putKeys(map, batch, dirty.from);
       mapEnd = fullAt ?? batch.header.lastOffset + 1;
       return fullAt === undefined ? 'continue' : 'stop';
     });
@@ -59,8 +63,7 @@ function* putKeys(
   { header, chunk }: ScannedBatch,
   from: number,
 ): Pausable<number | undefined> {
-  const isControl = (header.attributes & attributeBits.control) !== 0;
-  if (header.recordCount === 0 || isControl) return undefined;
+  if (header.recordCount === 0 || isControl(header)) return undefined;
   const span = validateRecords(chunk, header);
   if ('kind' in span) return undefined;
   const records = new RawRecords(span, header.recordCount);

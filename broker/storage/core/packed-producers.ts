@@ -27,7 +27,7 @@ export interface ProducerEntry {
   readonly epoch: number;
   /** The later of log time and wall-clock time when the producer's last batch was appended. */
   readonly lastTimestamp: number;
-  /** One to `limits.producerBatchesRemembered`, oldest first. */
+  /** Up to `limits.producerBatchesRemembered`, oldest first. None if a marker began the epoch. */
   readonly batches: readonly RememberedBatch[];
 }
 

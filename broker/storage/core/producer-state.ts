@@ -8,9 +8,19 @@
  *
  * One batch can advance log time by years. A producer's age therefore counts from no earlier than
  * the wall-clock time of its last append, so that a prompt retry still finds it.
+ *
+ * A producer with an open transaction neither expires nor is evicted.
  */
 
 import { limits } from '../../../proto/model/limits.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { attributeBits } from '../../../proto/records/batch-layout.ts';
+import {
+  decodeMarker,
+  isControl,
+  type TransactionMarker,
+} from '../../../proto/records/control-batch.ts';
+import { replacesMarkers } from '../../../proto/records/empty-batch.ts';
 import {
   noProducers,
   type PackedProducers,
@@ -18,7 +28,9 @@ import {
   type ProducerEntry,
   packProducers,
   type RememberedBatch,
+  unpackProducers,
 } from './packed-producers.ts';
+import { TransactionIndex, type TransactionSnapshot } from './transaction-index.ts';
 
 /** Sequence numbers wrap from 2^31 - 1 to 0. */
 const sequenceModulus = 2 ** 31;
@@ -35,6 +47,8 @@ export interface ProducerBatch {
   readonly lastOffsetDelta: number;
   readonly baseOffset: number;
   readonly maxTimestamp: number;
+  /** Absent means that no attribute is set. */
+  readonly attributes?: number;
 }
 
 export interface ProducerSnapshot {
@@ -43,20 +57,34 @@ export interface ProducerSnapshot {
   readonly largestTimestamp: number;
   /** Ordered from least to most recently written, which is the eviction order. */
   readonly producers: PackedProducers;
+  /** Absent if the log has never held a transaction. */
+  readonly transactions?: TransactionSnapshot | undefined;
+}
+
+/** A producer's state in one partition, as Kafka's DescribeProducers reports it. */
+export interface ProducerDescription {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** -1 if the producer has written nothing in this epoch. */
+  readonly lastSequence: number;
+  readonly lastTimestamp: number;
+  /** The first offset of its open transaction. */
+  readonly transactionStart: number | undefined;
 }
 
 /** What the leader does with a batch that a producer sent. */
 export type SequenceVerdict =
   | { readonly kind: 'append' }
   | { readonly kind: 'duplicate'; readonly batch: RememberedBatch }
-  | {
-      readonly kind: 'reject';
-      readonly code:
-        | 'OUT_OF_ORDER_SEQUENCE'
-        | 'DUPLICATE_SEQUENCE'
-        | 'PRODUCER_FENCED'
-        | 'UNKNOWN_PRODUCER';
-    };
+  | { readonly kind: 'reject'; readonly code: ProducerRejection };
+
+export type ProducerRejection =
+  | 'OUT_OF_ORDER_SEQUENCE'
+  | 'DUPLICATE_SEQUENCE'
+  | 'PRODUCER_FENCED'
+  | 'UNKNOWN_PRODUCER'
+  | 'INVALID_TRANSACTION_STATE'
+  | 'CONCURRENT_TRANSACTIONS';
 
 export interface ProducerStateSettings {
   readonly expiryMs: number;
@@ -68,9 +96,11 @@ const append: SequenceVerdict = { kind: 'append' };
 /** Owned by one log, and rebuilt after a crash from a snapshot plus the later batches. */
 export class ProducerState {
   readonly #settings: ProducerStateSettings;
-  /** Each producer is in exactly one of these two. Packed ones wrote before all recent ones. */
+  /** Each producer is in exactly one of these three. Packed ones wrote before all recent ones. */
   #packed: PackedProducerTable;
   readonly #recent = new Map<number, KnownProducer>();
+  readonly #inTransaction = new Map<number, KnownProducer>();
+  #transactions: TransactionIndex | undefined;
   /** The producer of the last batch, which usually sends the next one too. */
   #latest: KnownProducer | undefined;
   #largestTimestamp: number;
@@ -79,6 +109,33 @@ export class ProducerState {
     this.#settings = settings;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
     this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
+    if (snapshot?.transactions === undefined) return;
+    this.#transactions = new TransactionIndex(snapshot.transactions);
+    for (const { producerId, producerEpoch } of snapshot.transactions.open)
+      this.#store(this.#find(producerId) ?? new KnownProducer(producerId, producerEpoch));
+  }
+
+  /** Undefined if the log has never held a transaction. */
+  get transactions(): TransactionIndex | undefined {
+    return this.#transactions;
+  }
+
+  /** The producer's latest epoch, unless it is unknown or has expired. */
+  epochOf(producerId: number): number | undefined {
+    return this.#findUnexpired(producerId)?.epoch;
+  }
+
+  describe(): ProducerDescription[] {
+    return Array.from(
+      unpackProducers(this.#packUnexpired()),
+      ({ producerId, epoch, lastTimestamp, batches }) => ({
+        producerId,
+        producerEpoch: epoch,
+        lastSequence: batches.at(-1)?.lastSequence ?? -1,
+        lastTimestamp,
+        transactionStart: this.#transactions?.open.get(producerId)?.firstOffset,
+      }),
+    );
   }
 
   /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
@@ -87,15 +144,31 @@ export class ProducerState {
     const entry = this.#findUnexpired(batch.producerId);
     if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
     if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
-    if (batch.producerEpoch > entry.epoch) {
-      return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
+    // A marker ends everything since the transaction's first batch, so nothing else may come between.
+    const isOpen = this.#isOpen(batch.producerId);
+    if (batch.producerEpoch > entry.epoch)
+      return isOpen ? reject('CONCURRENT_TRANSACTIONS') : checkSequence([], batch);
+    const verdict = checkSequence(entry.batches(), batch);
+    const isOutside = isOpen && verdict.kind === 'append' && !belongsToTransaction(batch);
+    return isOutside ? reject('INVALID_TRANSACTION_STATE') : verdict;
+  }
+
+  /** Records any batch of the log. Returns false, changing nothing, for a malformed marker. */
+  applyStored(bytes: Buffer, header: BatchHeader, appendTimeMs: number): boolean {
+    if (isControl(header)) {
+      const marker = decodeMarker(bytes, header);
+      if (marker !== undefined) this.#applyMarker(marker, header.baseOffset, appendTimeMs);
+      return marker !== undefined;
     }
-    return checkSequence(entry.batches(), batch);
+    // Only a replay from a snapshot that is older than the compaction finds a transaction open here.
+    if (replacesMarkers(header)) this.#forgetOpenTransactions();
+    this.apply(header, appendTimeMs);
+    return true;
   }
 
   /**
-   * Records an appended batch. Followers and recovery call this without `check`. A replay passes
-   * the current wall-clock time, since the original append time is unknown.
+   * Records an appended data batch. Followers and recovery call this without `check`. A replay
+   * passes the current wall-clock time, since the original append time is unknown.
    */
   apply(batch: ProducerBatch, appendTimeMs: number): void {
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
@@ -110,36 +183,89 @@ export class ProducerState {
       baseOffset: batch.baseOffset,
       lastOffset: batch.baseOffset + batch.lastOffsetDelta,
     });
-    if (producer === this.#latest) return;
-    this.#latest = producer;
-    // Delete before inserting, to keep the map ordered by last write.
-    if (!this.#recent.delete(batch.producerId)) this.#packed.remove(batch.producerId);
-    this.#recent.set(batch.producerId, producer);
-    if (this.#count > this.#settings.maxProducers) this.#evictOldest();
-    if (this.#recent.size > maxRecentProducers) this.#packRecent();
+    const begins = belongsToTransaction(batch) && !this.#isOpen(batch.producerId);
+    if (begins) {
+      const { producerId, producerEpoch, baseOffset: firstOffset } = batch;
+      this.#transactions ??= new TransactionIndex();
+      this.#transactions.begin({
+        producerId,
+        producerEpoch,
+        firstOffset,
+        openedAtMs: appendTimeMs,
+      });
+    }
+    if (begins || producer !== this.#latest) this.#store(producer);
   }
 
   /** Returns a snapshot for a log that ends at `endOffset`, without expired producers. */
   snapshot(endOffset: number): ProducerSnapshot {
-    for (const [id] of this.#recent) if (this.#findUnexpired(id) === undefined) this.#forget(id);
-    const sinceMs = this.#largestTimestamp - this.#settings.expiryMs;
-    const producers = this.#packAll(sinceMs);
-    // Free the memory of the expired producers too.
-    if (producers.count < this.#count)
-      this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
-    return { endOffset, largestTimestamp: this.#largestTimestamp, producers };
+    return {
+      endOffset,
+      largestTimestamp: this.#largestTimestamp,
+      producers: this.#packUnexpired(),
+      transactions: this.#transactions?.snapshot(),
+    };
   }
 
+  /** A marker has no sequence: the producer's next batch continues, or starts the marker's epoch. */
+  #applyMarker(marker: TransactionMarker, markerOffset: number, appendTimeMs: number): void {
+    const { producerId, producerEpoch, outcome } = marker;
+    this.#transactions ??= new TransactionIndex();
+    this.#transactions.end(producerId, markerOffset, outcome);
+    const before = this.#find(producerId);
+    const producer =
+      before?.epoch === producerEpoch ? before : new KnownProducer(producerId, producerEpoch);
+    producer.lastTimestamp = Math.max(this.#largestTimestamp, appendTimeMs);
+    this.#store(producer);
+  }
+
+  #forgetOpenTransactions(): void {
+    this.#transactions?.forgetOpen();
+    for (const producer of [...this.#inTransaction.values()]) this.#store(producer);
+  }
+
+  /** Files the producer as the most recent writer. */
+  #store(producer: KnownProducer): void {
+    const { producerId } = producer;
+    this.#latest = producer;
+    // Delete before inserting, to keep the map ordered by last write.
+    if (!this.#recent.delete(producerId) && !this.#inTransaction.delete(producerId))
+      this.#packed.remove(producerId);
+    (this.#isOpen(producerId) ? this.#inTransaction : this.#recent).set(producerId, producer);
+    if (this.#count > this.#settings.maxProducers) this.#evictOldest();
+    if (this.#recent.size > maxRecentProducers) this.#packRecent();
+  }
+
+  #isOpen(producerId: number): boolean {
+    return this.#transactions?.open.has(producerId) === true;
+  }
+
+  /** The number of producers that may be evicted. */
   get #count(): number {
     return this.#packed.count + this.#recent.size;
   }
 
-  #packAll(sinceMs: number): PackedProducers {
-    return this.#packed.packWith(packProducers([...this.#recent.values()].map(toEntry)), sinceMs);
+  #packUnexpired(): PackedProducers {
+    for (const [id] of this.#recent) if (this.#findUnexpired(id) === undefined) this.#forget(id);
+    const sinceMs = this.#largestTimestamp - this.#settings.expiryMs;
+    const producers = this.#packWith(
+      [...this.#recent.values(), ...this.#inTransaction.values()],
+      sinceMs,
+    );
+    // Free the memory of the expired producers too.
+    if (producers.count < this.#count + this.#inTransaction.size)
+      this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
+    return producers;
+  }
+
+  #packWith(later: readonly KnownProducer[], sinceMs: number): PackedProducers {
+    return this.#packed.packWith(packProducers(later.map(toEntry)), sinceMs);
   }
 
   #packRecent(): void {
-    this.#packed = new PackedProducerTable(this.#packAll(Number.NEGATIVE_INFINITY));
+    this.#packed = new PackedProducerTable(
+      this.#packWith([...this.#recent.values()], Number.NEGATIVE_INFINITY),
+    );
     this.#recent.clear();
     this.#latest = undefined;
   }
@@ -148,12 +274,16 @@ export class ProducerState {
     const entry = this.#find(producerId);
     if (entry === undefined) return undefined;
     const expired = entry.lastTimestamp + this.#settings.expiryMs < this.#largestTimestamp;
-    return expired ? undefined : entry;
+    return expired && !this.#isOpen(producerId) ? undefined : entry;
   }
 
   #find(producerId: number): KnownProducer | undefined {
     if (this.#latest?.producerId === producerId) return this.#latest;
-    return this.#recent.get(producerId) ?? fromEntry(this.#packed.find(producerId));
+    return (
+      this.#recent.get(producerId) ??
+      this.#inTransaction.get(producerId) ??
+      fromEntry(this.#packed.find(producerId))
+    );
   }
 
   #evictOldest(): void {
@@ -169,6 +299,10 @@ export class ProducerState {
     this.#recent.delete(producerId);
     if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
+}
+
+function belongsToTransaction({ attributes = 0 }: ProducerBatch): boolean {
+  return (attributes & attributeBits.transactional) !== 0;
 }
 
 /**
@@ -206,9 +340,9 @@ function checkSequence(
   if (duplicate !== undefined) return { kind: 'duplicate', batch: duplicate };
 
   const last = remembered.at(-1);
-  if (last === undefined || batch.baseSequence === sequenceAfter(last.lastSequence, 1)) {
-    return append;
-  }
+  if (last === undefined)
+    return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
+  if (batch.baseSequence === sequenceAfter(last.lastSequence, 1)) return append;
   // Sequences wrap, so treat half of the range as the past. Only a few batches are ever in flight.
   const behind = (last.lastSequence - lastSequence + sequenceModulus) % sequenceModulus;
   return reject(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
@@ -218,7 +352,7 @@ function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % sequenceModulus;
 }
 
-function reject(code: Extract<SequenceVerdict, { kind: 'reject' }>['code']): SequenceVerdict {
+function reject(code: ProducerRejection): SequenceVerdict {
   return { kind: 'reject', code };
 }
 

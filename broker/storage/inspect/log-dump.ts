@@ -1,6 +1,7 @@
 /** `highwater log dump`: the batches or the records of one log of a stopped node, in order. */
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
+import { decodeMarker, isControl, isTransactional } from '../../../proto/records/control-batch.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { type LogKey, logName } from '../log-key.ts';
@@ -78,7 +79,8 @@ async function dumpSegment(
   onLine({ file: file.path, position: end.position, bad: end.reason ?? 'invalid batch' });
 }
 
-function batchLine(file: SegmentFile, { header, position }: ScannedBatch): DumpLine {
+function batchLine(file: SegmentFile, batch: ScannedBatch): DumpLine {
+  const { header, position } = batch;
   return {
     baseOffset: header.baseOffset,
     lastOffset: header.lastOffset,
@@ -90,15 +92,31 @@ function batchLine(file: SegmentFile, { header, position }: ScannedBatch): DumpL
     producerId: header.producerId,
     producerEpoch: header.producerEpoch,
     baseSequence: header.baseSequence,
+    ...(isTransactional(header) && { transaction: transactionRole(batch) }),
     segment: file.baseOffset,
     position,
   };
+}
+
+function transactionRole({ header, chunk }: ScannedBatch): string {
+  return isControl(header) ? (decodeMarker(chunk, header)?.outcome ?? 'invalid marker') : 'data';
 }
 
 function* recordLines(
   { header, chunk }: ScannedBatch,
   { from, to }: DumpRequest,
 ): Iterable<DumpLine> {
+  const marker = decodeMarker(chunk, header);
+  if (marker !== undefined) {
+    const { outcome, ...producer } = marker;
+    yield {
+      offset: header.baseOffset,
+      timestamp: header.maxTimestamp,
+      transaction: outcome,
+      ...producer,
+    };
+    return;
+  }
   const cursor = openBatch(chunk, header);
   if ('kind' in cursor) {
     yield { offset: header.baseOffset, bad: cursor.reason };

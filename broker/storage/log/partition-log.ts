@@ -19,6 +19,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { isMarkerBatch } from '../../../proto/records/control-batch.ts';
 import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import {
@@ -48,6 +49,7 @@ import {
 import type { SegmentSet } from '../segment/segment-set.ts';
 import { ignoreDamagedLog, LogFiles } from './log-files.ts';
 import { emptyRead, type LogRead, type ReadRequest, readFromMemory } from './log-reader.ts';
+import { LogTransactions } from './log-transactions.ts';
 import { LogWriter } from './log-writer.ts';
 import { producerSettings, replayProducers } from './producer-replay.ts';
 import { LogTail } from './tail-cache.ts';
@@ -73,6 +75,8 @@ export interface LogListener {
   onStored(storedEnd: Offset): void;
   /** The replica must stop leading in its current epoch (rule 6.3). */
   onFailure(failure: LogFailure): void;
+  /** Producer state has been replayed, so the last stable offset is known again. */
+  onProducersReplayed?(): void;
 }
 
 /**
@@ -90,6 +94,7 @@ interface QueuedDeletion {
 export class PartitionLog {
   readonly key: LogKey;
   readonly folder: string;
+  readonly transactions: LogTransactions;
   readonly #context: LogContext;
   readonly #files: LogFiles;
   readonly #writer: LogWriter;
@@ -149,6 +154,7 @@ export class PartitionLog {
     this.#metadata = { ...metadata, highWatermark, isTruncating: false, reliedOnPageCache: false };
     this.#setEpochs(metadata.epochs.filter((entry) => entry.startOffset <= end));
 
+    this.transactions = new LogTransactions(context.store, this, () => this.#loadForTransactions());
     this.#files = new LogFiles(context, this);
     this.#tail = new LogTail(context.tails);
     this.#writer = new LogWriter(context, this, this.#tail, {
@@ -176,6 +182,11 @@ export class PartitionLog {
 
   get highWatermark(): Offset {
     return this.#metadata.highWatermark;
+  }
+
+  /** Whether the log has ever held a transactional batch. */
+  get hasTransactions(): boolean {
+    return this.#metadata.hasTransactions;
   }
 
   /** Everything below it is flushed to the segment files. */
@@ -244,6 +255,7 @@ export class PartitionLog {
   setHighWatermark(to: Offset): void {
     if (to === this.#metadata.highWatermark) return;
     this.#metadata.highWatermark = to;
+    if (this.hasTransactions) this.transactions.onHighWatermark();
     this.markChanged();
   }
 
@@ -298,13 +310,26 @@ export class PartitionLog {
     return this.#loadProducers()?.check(batch);
   }
 
-  /** Returns the code with which an append of this size would be rejected now, if any. */
-  checkAppend(bytes: number): AppendRejection | undefined {
+  /** Undefined while producer state is being rebuilt. */
+  get producers(): Pick<ProducerState, 'epochOf' | 'describe'> | undefined {
+    this.#scheduleCheckpoint(this);
+    return this.#loadProducers();
+  }
+
+  /**
+   * Returns the code with which an append of this size would be rejected now, if any. Markers may use
+   * the disk reserve, because an open transaction holds back the retention that would free space.
+   */
+  checkAppend(
+    bytes: number,
+    content: 'records' | 'markers' = 'records',
+  ): AppendRejection | undefined {
     if (this.#context.fatalError() !== undefined) return 'STORAGE_ERROR';
     if (this.#isClosed) return 'CLOSED';
     if (this.#loadProducers() === undefined || !this.hasCapacityFor(bytes)) return 'OVERLOADED';
     const { space } = this.#context;
     if (space.hasSpace(bytes)) return undefined;
+    if (content === 'markers' && space.mayUseReserve(bytes)) return undefined;
     space.onAppendRejected(bytes);
     return 'DISK_FULL';
   }
@@ -321,12 +346,13 @@ export class PartitionLog {
   append(batches: readonly Buffer[]): AppendResult {
     let totalBytes = 0;
     for (const batch of batches) totalBytes += batch.length;
-    const code = this.checkAppend(totalBytes);
+    const code = this.checkAppend(totalBytes, batches.every(isMarkerBatch) ? 'markers' : 'records');
     if (code !== undefined) return { kind: 'rejected', code };
     this.#context.space.use(totalBytes);
 
     const producers = this.#producers;
     invariant(producers !== undefined, 'producer state must be loaded before an append');
+    const { transactions } = producers;
     const nowMs = this.#context.clock.wall();
     for (const bytes of batches) {
       const header = readBatchHeader(bytes, 0);
@@ -343,12 +369,15 @@ export class PartitionLog {
       }
       const epoch = leaderEpoch(header.leaderEpoch);
       if (epoch !== this.#latestEpoch) this.#setEpochs(beginEpoch(this.epochs, epoch, baseOffset));
-      producers.apply(header, nowMs);
+      const isValid = producers.applyStored(bytes, header, nowMs);
+      invariant(isValid, 'an appended control batch must be a transaction marker');
       const batch: LogBatch = { bytes, baseOffset, endOffset: lastOffset + 1, maxTimestamp };
       this.#tail.push(batch);
       this.#writer.enqueue(batch);
       this.#logEndOffset = offset(batch.endOffset);
     }
+    // The first transactional batch creates the index.
+    if (producers.transactions !== transactions) this.#setProducers(producers);
     this.markChanged();
     return { kind: 'accepted', logEndOffset: this.#logEndOffset };
   }
@@ -364,18 +393,35 @@ export class PartitionLog {
     if (this.#producers !== undefined || this.#isReplayingProducers) return this.#producers;
     const snapshot = this.#context.store.producersAt(this.key, this.#logEndOffset);
     if (snapshot?.endOffset === this.#logEndOffset || this.bytes === 0) {
-      this.#producers = new ProducerState(producerSettings(this.#context, this.#config), snapshot);
+      this.#setProducers(
+        new ProducerState(producerSettings(this.#context, this.#config), snapshot),
+      );
     } else {
       this.#startProducerReplay();
     }
     return this.#producers;
   }
 
+  #setProducers(producers: ProducerState | undefined): void {
+    this.#producers = producers;
+    this.#metadata.hasTransactions ||= producers?.transactions !== undefined;
+    this.transactions.follow(producers);
+  }
+
+  /** Loads producer state on behalf of a reader, and has the checkpointer unload it again. */
+  #loadForTransactions(): void {
+    if (this.#isClosed) return;
+    this.#scheduleCheckpoint(this);
+    this.#loadProducers();
+  }
+
   #startProducerReplay(): void {
     this.#isReplayingProducers = true;
     this.runOperation(async () => {
       // A truncation queued earlier may have rebuilt the state, and appends may have followed it.
-      this.#producers ??= await this.#replayProducers(await this.segments(), this.#logEndOffset);
+      if (this.#producers !== undefined) return;
+      this.#setProducers(await this.#replayProducers(await this.segments(), this.#logEndOffset));
+      this.#listener?.onProducersReplayed?.();
     })
       .catch((error: unknown) => {
         if (!this.#isAbandoned) this.#fail(error, this.#logEndOffset);
@@ -386,7 +432,8 @@ export class PartitionLog {
   }
 
   #replayProducers(segments: SegmentSet, end: number): Promise<ProducerState> {
-    return replayProducers(this.#context, { key: this.key, segments, config: this.#config, end });
+    const { key, config, hasTransactions } = this;
+    return replayProducers(this.#context, { key, segments, config, end, hasTransactions });
   }
 
   // Reading
@@ -525,6 +572,8 @@ export class PartitionLog {
 
     this.#setEpochs(truncateEpochs(this.epochs, end.offset));
     this.#metadata.logStartOffset = lower(this.logStartOffset, end.offset);
+    // Below the high watermark, stable transactions lose their markers and become open again.
+    if (end.offset < this.highWatermark) this.transactions.follow(undefined);
     const changes = new LogChanges();
     changes.truncateProducers(this.key, end.offset);
     store.truncateCleanerCheckpoint(changes, this.key, end.offset);
@@ -536,7 +585,7 @@ export class PartitionLog {
     await indexes.remove(this.key, end.segmentBase);
     // Memory must follow the files even if the replay fails. The next use of the producer state
     // retries it and reports the error.
-    this.#producers = await this.#replayProducers(segments, end.offset).catch(() => undefined);
+    this.#setProducers(await this.#replayProducers(segments, end.offset).catch(() => undefined));
     this.#resumeAt(end.offset);
     return end.offset;
   }
@@ -550,18 +599,21 @@ export class PartitionLog {
     this.#metadata.logStartOffset = start;
     this.#metadata.highWatermark = start;
     const end = { offset: start, segmentBase: start, position: 0 };
-    // Forget all producers: their batches may never have been part of the new log's history.
+    // Forget all producers: their batches may never have been part of the new log's history. No
+    // open transaction is lost, because a leader never deletes records above its last stable
+    // offset.
     const empty = { endOffset: start, largestTimestamp: -1, producers: noProducers };
     const changes = new LogChanges()
       .truncateProducers(this.key, start)
       .producers(this.key, empty, start);
+    this.transactions.removeAbortsBelow(changes, start);
     this.#context.store.truncateCleanerCheckpoint(changes, this.key, 0);
     await this.#commitTruncation({ removeTo: start, end }, changes);
 
     segments.restart(end);
     this.#files.replace(segments);
     await this.#context.indexes.remove(this.key);
-    this.#producers = undefined;
+    this.#setProducers(undefined);
     this.#tail.clear();
     this.#resumeAt(start);
   }
@@ -653,7 +705,7 @@ export class PartitionLog {
       this.#metadata.recoveryPoint = segments.end;
       this.#metadata.journalFence = this.#context.journal.nextSequence;
       await this.saveMetadata();
-      this.#producers = await this.#replayProducers(segments, end);
+      this.#setProducers(await this.#replayProducers(segments, end).catch(ignoreDamagedLog));
       this.#resumeAt(end);
       this.#isTruncating = false;
     });
@@ -685,7 +737,7 @@ export class PartitionLog {
     }
   }
 
-  /** Deletes expired segments below the high watermark and returns the log start offset. */
+  /** Deletes expired segments below the last stable offset and returns the log start offset. */
   applyRetention(): Promise<Offset> {
     return this.runOperation(async () => {
       const { fs } = this.#context;
@@ -694,7 +746,7 @@ export class PartitionLog {
       const segments = await this.#loadForRead();
       const start = retentionStart(config, {
         segments: await describeForRetention(fs, segments, config.retentionMs, nowMs),
-        highWatermark: this.highWatermark,
+        highWatermark: this.transactions.lastStableOffset ?? this.logStartOffset,
         logStartOffset: this.logStartOffset,
         nowMs,
       });
@@ -770,6 +822,7 @@ export class PartitionLog {
     const bytes = sumBytes(deleted);
     this.#context.store.subtractCleanBytes(changes, this.key, bytes);
     metadata.logStartOffset = to;
+    this.transactions.removeAbortsBelow(changes, to);
     this.#setEpochs(trimEpochs(this.epochs, to));
     // After a crash, retention would otherwise go by the timestamp of a deleted segment.
     if (bytes > 0) metadata.oldestTimestamp = -1;
@@ -789,6 +842,7 @@ export class PartitionLog {
     const changes = new LogChanges();
     if (store.latestSnapshotEnd(this.key, this.highWatermark) >= end) return changes;
     const producers = await this.#replayProducers(segments, end);
+    producers.transactions?.onHighWatermark(end);
     return changes.producers(this.key, producers.snapshot(end), 0);
   }
 
@@ -914,12 +968,14 @@ export class PartitionLog {
     this.#updateSizeAndAge(segments);
 
     const changes = new LogChanges();
-    if (snapshot !== undefined && snapshot.endOffset <= recoveryPoint.offset) {
+    const isSnapshotFlushed = snapshot !== undefined && snapshot.endOffset <= recoveryPoint.offset;
+    if (isSnapshotFlushed) {
       // Keep one snapshot at or below the high watermark, for truncation to replay from.
       changes.producers(this.key, snapshot, store.latestSnapshotEnd(this.key, this.highWatermark));
     }
     if (mode !== 'unload') await this.saveMetadata(changes);
     else await this.#writer.exclusive(() => this.#commitAndUnload(changes, snapshot?.endOffset));
+    if (isSnapshotFlushed) this.transactions.onSnapshotSaved(snapshot.endOffset);
   }
 
   async #commitAndUnload(changes: LogChanges, snapshotEnd: number | undefined): Promise<void> {

@@ -1,12 +1,16 @@
 /**
  * Rebuilds producer state from the latest usable snapshot plus the headers of the batches after it.
  * Without a snapshot, the whole log is replayed (rule B6.4).
+ *
+ * Corruption normally costs only deduplication, and is skipped. In a log with transactions it could
+ * hide a marker or turn an abort into a commit, so there checksums are verified and the replay fails.
  */
 import { offset } from '../../../proto/model/offset.ts';
 import { ProducerState, type ProducerStateSettings } from '../core/producer-state.ts';
 import type { LogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
 import type { LogKey } from '../log-key.ts';
+import { corruptionError } from '../segment/segment.ts';
 import { findPosition } from '../segment/segment-lookup.ts';
 import { scanFile } from '../segment/segment-scan.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
@@ -16,6 +20,8 @@ export interface ReplayRequest {
   readonly segments: SegmentSet;
   readonly config: LogConfig;
   readonly end: number;
+  /** See `LogMetadata.hasTransactions`. */
+  readonly hasTransactions: boolean;
   /**
    * By default, unreadable sectors are skipped like corrupt headers and left for the scrubber to
    * find. Failing on them would bring the node down after every restart.
@@ -39,6 +45,7 @@ export async function replayProducers(
   if (from >= end) return state;
 
   const nowMs = context.clock.wall();
+  const isStrict = request.hasTransactions || state.transactions !== undefined;
   const start = await findPosition(context.handles, segments, offset(from), !failIfUnreadable);
   for (const segment of segments.all()) {
     if (segment.baseOffset < start.segmentBase || segment.bytes === 0) continue;
@@ -49,14 +56,24 @@ export async function replayProducers(
       to: segment.bytes,
       nextOffset: isFirst ? start.offset : segment.baseOffset,
       epoch: -1,
-      checkCrc: false,
+      checkCrc: isStrict,
       stopAtUnreadable: !failIfUnreadable,
     };
-    await scanFile(context.handles, segment.path, range, ({ header }) => {
-      if (header.baseOffset >= end) return 'stop';
-      if (header.baseOffset >= from) state.apply(header, nowMs);
-      return 'continue';
-    });
+    const scan = await scanFile(
+      context.handles,
+      segment.path,
+      range,
+      ({ header, chunk, position }) => {
+        if (header.baseOffset >= end) return 'stop';
+        // Compaction may have merged empty batches across the snapshot's end.
+        const isValid = header.lastOffset < from || state.applyStored(chunk, header, nowMs);
+        if (isStrict && !isValid)
+          throw corruptionError(segment, position, 'invalid transaction marker');
+        return 'continue';
+      },
+    );
+    if (isStrict && (scan.nextOffset ?? 0) < Math.min(end, segment.endOffset))
+      throw corruptionError(segment, scan.position, scan.reason ?? 'unexpected end of file');
   }
   return state;
 }

@@ -10,6 +10,7 @@ import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts
 import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
 import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
 import type { ProducerSnapshot } from '../core/producer-state.ts';
+import { ignoreDamagedLog } from '../log/log-files.ts';
 import { replayProducers } from '../log/producer-replay.ts';
 import { defaultLogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
@@ -162,19 +163,21 @@ function addEpoch(epochs: EpochHistory, epoch: number, baseOffset: Offset): Epoc
   return beginEpoch(epochs, leaderEpoch(epoch), baseOffset);
 }
 
+interface RecoveryOutcome {
+  readonly key: LogKey;
+  readonly known: LogMetadata;
+  /** All of the log's files. Scanning does not change their sizes. */
+  readonly files: SegmentFile[];
+  readonly tail: TailScan;
+  readonly verdict: TailVerdict;
+  readonly fallbackReason: string | undefined;
+}
+
 /** Copies any corrupt bytes, truncates and flushes the files, and commits the new metadata. */
 async function commitRecovery(
   context: LogContext,
   logFolder: LogFolder,
-  outcome: {
-    readonly key: LogKey;
-    readonly known: LogMetadata;
-    /** All of the log's files. Scanning does not change their sizes. */
-    readonly files: SegmentFile[];
-    readonly tail: TailScan;
-    readonly verdict: TailVerdict;
-    readonly fallbackReason: string | undefined;
-  },
+  outcome: RecoveryOutcome,
 ): Promise<RecoveryReport> {
   const { key, known, files: before, tail, verdict } = outcome;
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
@@ -206,6 +209,7 @@ async function commitRecovery(
     await context.folders.flush();
   }
 
+  const snapshot = await rebuildState(context, { key, known, tail, files: remaining });
   // Keep the old fence. A later startup may find fewer blocks and resume at a lower sequence.
   const metadata: LogMetadata = {
     ...known,
@@ -218,11 +222,13 @@ async function commitRecovery(
     epochs: tail.epochs,
     damage,
     reliedOnPageCache: known.flushMode === 'os',
+    hasTransactions:
+      known.hasTransactions || snapshot?.transactions !== undefined || snapshot === undefined,
   };
-  const snapshot = await rebuildState(context, key, tail, remaining);
   const changes = new LogChanges().truncateProducers(key, tail.end.offset);
   context.store.truncateCleanerCheckpoint(changes, key, tail.end.offset);
-  changes.producers(key, snapshot, 0).metadata(key, metadata).markIdle(key);
+  if (snapshot !== undefined) changes.producers(key, snapshot, 0);
+  changes.metadata(key, metadata).markIdle(key);
   await context.store.commit(changes);
   return {
     key,
@@ -235,13 +241,20 @@ async function commitRecovery(
   };
 }
 
-/** Replays producer state, and indexes the scanned range, where followers and consumers resume. */
+/**
+ * Replays producer state, and indexes the scanned range, where followers and consumers resume.
+ * Returns undefined if older corruption hides the state of the log's transactions. The log's first
+ * use then runs into it again, and has the replica repaired.
+ */
 async function rebuildState(
   context: LogContext,
-  key: LogKey,
-  { start, end }: TailScan,
-  files: readonly SegmentFile[],
-): Promise<ProducerSnapshot> {
+  {
+    key,
+    known,
+    tail: { start, end },
+    files,
+  }: Pick<RecoveryOutcome, 'key' | 'known' | 'tail' | 'files'>,
+): Promise<ProducerSnapshot | undefined> {
   await context.indexes.remove(key, start.segmentBase);
   const segments = await SegmentSet.load(segmentContext(context, key), files, end);
   await segments.indexFrom(start);
@@ -251,9 +264,12 @@ async function rebuildState(
     segments,
     config: defaultLogConfig,
     end: end.offset,
+    hasTransactions: known.hasTransactions,
     failIfUnreadable: true,
   };
-  return (await replayProducers(context, request)).snapshot(end.offset);
+  const producers = await replayProducers(context, request).catch(ignoreDamagedLog);
+  producers?.transactions?.onHighWatermark(known.highWatermark);
+  return producers?.snapshot(end.offset);
 }
 
 /** Recovered bytes may be only in the page cache, and must be flushed to count as stored. */

@@ -41,7 +41,7 @@ describe('ReplicaLog backpressure', () => {
     world.disk.latency = () => 5;
     await world.start();
     const log = new ReplicaLog(await world.create());
-    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {} });
+    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {}, onProducersReplayed() {} });
     const payload = 1024 * 1024;
     for (let at = 0; at < 24; at++) log.append([batch({ baseOffset: at, payload })]);
     await world.settle(4);
@@ -61,7 +61,7 @@ describe('ReplicaLog backpressure', () => {
     world.limits = { reserveBytes: 0 };
     await world.start();
     const log = new ReplicaLog(await world.create());
-    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {} });
+    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {}, onProducersReplayed() {} });
     world.disk.faults.add(allOf(onOperation(kind), onPath(/\.log$/)), failWith(errno));
     for (let at = 0; at < 17; at++) log.append([batch({ baseOffset: at, payload: 1024 * 1024 })]);
     expect(log.isBacklogged).toBe(true);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
 import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
+import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
@@ -15,7 +16,7 @@ function filterBatch(chunk: Buffer, deleteRetentionMs: number) {
   if (header.kind !== 'batch') throw new Error('no batch');
   const times = { nowMs, dropTombstonesBelow: 0, deleteRetentionMs };
   const keys = { map: new OffsetMap(1e3), mapEnd: header.lastOffset + 1 };
-  const pass = { ...times, ...keys, remembered: new Set<number>(), stuckAt: -1 };
+  const pass = { ...times, ...keys, remembered: new Set<number>(), aborted: noAborts, stuckAt: -1 };
   const emitted: Buffer[] = [];
   const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
   Array.from(filter.take({ header, chunk }));

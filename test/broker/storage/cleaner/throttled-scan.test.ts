@@ -3,6 +3,7 @@ import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts'
 import { buildOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
 import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
 import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
+import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../../proto/runtime/file-system.ts';
@@ -37,7 +38,11 @@ async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
   const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
   const options = { handles, clock, throttle, loadCodecs: true };
   const map = new OffsetMap(1e6);
-  const built = await buildOffsetMap(map, { segments: [segment], from: 0 }, options);
+  const built = await buildOffsetMap(
+    map,
+    { segments: [segment], from: 0, aborted: noAborts },
+    options,
+  );
   return { segment, options, map, built };
 }
 
@@ -70,7 +75,14 @@ describe('throttled segment scan', () => {
     const { segment, options, map, built } = await buildMapSlowly(() => pauses++);
     expect([built, pauses]).toEqual([{ kind: 'built', mapEnd: 3_500 }, 3]);
     const times = { nowMs: 5, dropTombstonesBelow: 0, deleteRetentionMs: 1_000 };
-    const pass = { ...times, map, mapEnd: 3_500, remembered: new Set<number>(), stuckAt: -1 };
+    const pass = {
+      ...times,
+      map,
+      mapEnd: 3_500,
+      remembered: new Set<number>(),
+      aborted: noAborts,
+      stuckAt: -1,
+    };
     const emitted: Buffer[] = [];
     const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
     const end = await scanThrottled(segment, options, function* (batch) {
