@@ -11,7 +11,9 @@ import { OffsetsApi } from './fetch/offsets-api.ts';
 import { GroupApi } from './group/group-api.ts';
 import { MembershipApi } from './group/membership-api.ts';
 import type { HostedPartitions } from './hosted-partitions.ts';
+import { BatchInspector, type InspectionWorker } from './inspect/batch-inspector.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';
+import { RoutingApi } from './metadata/routing-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
@@ -24,6 +26,7 @@ export interface BrokerApi {
   readonly plain: PlainRecordsApi;
   readonly offsets: OffsetsApi;
   readonly metadata: MetadataApi;
+  readonly routing: RoutingApi;
   readonly groups: GroupApi;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
@@ -38,6 +41,8 @@ export interface BrokerApiOptions
   readonly controller: ControllerGateway;
   readonly leaders: LeaderGateway;
   readonly calls: BrokerCalls;
+  readonly inspectionWorker?: InspectionWorker | undefined;
+  readonly autoCreateTopics?: boolean;
   readonly coordinator: GroupCoordinator;
   readonly random: Random;
 }
@@ -47,9 +52,11 @@ export interface BrokerApiOptions
  */
 export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const admission = new Admission(options);
-  const dependencies = { ...options, admission, prover: new LeadershipProver(options) };
+  const inspector = new BatchInspector(options.clock, options.inspectionWorker);
+  const dependencies = { ...options, admission, inspector, prover: new LeadershipProver(options) };
   const produce = new ProduceApi(dependencies);
   const fetch = new FetchApi(dependencies);
+  const admin = new AdminApi(dependencies);
   return {
     admission,
     produce,
@@ -59,6 +66,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     metadata: new MetadataApi(dependencies),
     groups: new GroupApi(dependencies),
     membership: new MembershipApi(dependencies),
-    admin: new AdminApi(dependencies),
+    routing: new RoutingApi({ ...dependencies, admin }),
+    admin,
   };
 }

@@ -3,11 +3,13 @@
  */
 
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
-import { internalPrefix } from '../../proto/metadata/topic-name.ts';
+import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { LeaderEpoch } from '../../proto/model/offset.ts';
+import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { createFailure, type Failure } from './request.ts';
@@ -24,7 +26,8 @@ export interface PartitionRef extends TopicRef {
 
 export const noTopicId = '' as TopicId;
 
-export interface HostedTopic {
+export interface HostedTopic
+  extends Partial<Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne'>> {
   readonly topicId: TopicId;
   readonly name: string;
   /** The topic's `max.message.bytes`. */
@@ -64,9 +67,10 @@ export function hostedPartitions(
           failure: explainMissing(nodeId, image(), ref, replicas() !== undefined),
         };
       const { topicId, name, settings } = topic;
+      const { maxMessageBytes: maxBatchBytes, usesLogAppendTime, kafkaAcksOne } = settings;
       return {
         kind: 'hosted',
-        topic: { topicId, name, maxBatchBytes: settings.maxMessageBytes },
+        topic: { topicId, name, maxBatchBytes, usesLogAppendTime, kafkaAcksOne },
         replica,
       };
     },
@@ -83,12 +87,26 @@ export function withLeaderHint(
   return new HighwaterError(caught.code, caught.message, { facts: partitions.leaderHint(ref) });
 }
 
+/** Fails a request that names a leader epoch other than the replica's. */
+export function checkLeaderEpoch(
+  partitions: HostedPartitions,
+  request: PartitionRef & { readonly leaderEpoch?: LeaderEpoch | undefined },
+  { leaderEpoch: current }: Partition,
+): Failure | undefined {
+  const expected = request.leaderEpoch;
+  if (expected === undefined || current === undefined || expected === current) return undefined;
+  const facts = { ...partitions.leaderHint(request), leaderEpoch: current };
+  return createFailure(expected < current ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH', {
+    facts,
+  });
+}
+
 /**
  * Only brokers may create, write to or trim internal topics, which hold the coordinators' state.
  */
 export function checkNotInternal(topic: string): void {
-  if (!topic.startsWith(internalPrefix)) return;
-  const message = `topic ${quoteName(topic)} is reserved: names starting with "${internalPrefix}" are for internal topics`;
+  if (!isReservedTopicName(topic)) return;
+  const message = `topic ${quoteName(topic)} is reserved for internal use`;
   throw new HighwaterError('INVALID_TOPIC', message);
 }
 

@@ -51,6 +51,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
+  readonly autoCreateTopics: boolean;
   readonly settings: readonly SettingDescription[];
   onFailure(error: unknown): void;
 }
@@ -167,6 +168,8 @@ export class BrokerRole {
       traffic: this.traffic,
       ...coordinators,
       random: machine.random,
+      inspectionWorker: machine.inspectionWorker,
+      autoCreateTopics: this.#options.autoCreateTopics,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       settings: this.#options.settings,

@@ -28,6 +28,8 @@ import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
+import { InspectionThread } from '../api/inspect/node/inspection-thread.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
@@ -52,6 +54,8 @@ export interface Machine {
   createHttpServer(): HttpServer;
   /** The kernel's boot ID. If it has changed, unflushed data in the page cache was lost. */
   readonly bootId: string;
+  /** Decompresses large batches. Without it, they are decompressed on the event loop. */
+  readonly inspectionWorker?: InspectionWorker;
   /** Absent if TLS is off. */
   readonly certificates?: NodeCertificates | undefined;
   /** Resolves a path from the config. */
@@ -131,6 +135,7 @@ export function createNodeMachine(
     createHttpServer: () =>
       createHttpServer(logger, shares.http, usesHttps(config) ? tls : undefined),
     bootId: bootId(),
+    inspectionWorker: new InspectionThread(),
     logLimits: shares.logs,
     absolutePath: (path) => resolve(path),
     readText: (path) => readFileSync(path, 'utf8'),

@@ -241,6 +241,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
+      autoCreateTopics: config.autoCreateTopics,
       settings: config.described,
       onFailure: this.#fail,
     });

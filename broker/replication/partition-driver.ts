@@ -34,8 +34,10 @@ import { isCoveredByLease } from './core/leadership-transfer.ts';
 import { isBelowMinIsr } from './core/produce.ts';
 import {
   decideRead,
+  endOfEpoch,
   isWatermarkCurrent,
   latestOffset,
+  type Position,
   type ReadRequest,
   type ReadVerdict,
 } from './core/reading.ts';
@@ -248,6 +250,10 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   epochAt(at: Offset): LeaderEpoch | undefined {
     return epochAt(this.state.log.history, at);
+  }
+
+  endOfEpoch(epoch: LeaderEpoch): Position | undefined {
+    return endOfEpoch(this.state, epoch);
   }
 
   hasValidLease(): boolean {

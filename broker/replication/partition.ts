@@ -9,7 +9,7 @@ import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { TransactionMarker } from '../../proto/records/control-batch.ts';
 import type { ProduceResult } from './core/effects.ts';
-import type { ReadRequest, ReadVerdict } from './core/reading.ts';
+import type { Position, ReadRequest, ReadVerdict } from './core/reading.ts';
 import type { FollowerLag, ReplicaProgress } from './lag-measurement.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
@@ -88,6 +88,8 @@ export interface Partition {
   decideRead(request: ReadRequest): ReadVerdict;
   /** The leader epoch in which the record at `offset` was written. */
   epochAt(offset: Offset): LeaderEpoch | undefined;
+  /** On a leader: the largest epoch up to `epoch` and its end offset. Undefined for a future epoch. */
+  endOfEpoch(epoch: LeaderEpoch): Position | undefined;
   /** False if another broker may have become the leader without this one knowing (rule 6.7). */
   hasValidLease(): boolean;
   /**

@@ -269,15 +269,13 @@ export class ReplicaLog implements LogListener {
     return this.#log.bytesBetween(from, to);
   }
 
-  /**
-   * Finds the first batch below `below` that has a record at or after `timestamp`. Records are not
-   * decoded here; readers skip the older ones in that batch.
-   */
+  /** Finds the first batch in [from, below) whose max timestamp is at least `timestamp`. */
   async findTimestamp(
     timestamp: number,
     below: Offset,
+    from?: Offset,
   ): Promise<{ readonly offset: Offset; readonly timestamp: number } | undefined> {
-    const found = await this.#log.findTimestamp(timestamp).catch(this.corruptFiles.rethrow);
+    const found = await this.#log.findTimestamp(timestamp, from).catch(this.corruptFiles.rethrow);
     if (found === undefined || found.baseOffset >= below) return undefined;
     return {
       offset: offset(Math.max(found.baseOffset, this.startOffset)),

@@ -26,8 +26,28 @@ export function normalizeTopicName(name: string): string {
   return bytes.toString();
 }
 
-/** The prefix of internal topics, which clients cannot create, alter or delete. */
-export const internalPrefix = '__';
+/** The name under which Kafka clients see the groups topic. */
+export const kafkaOffsetsTopic = '__consumer_offsets';
+
+/** The coordinators' topics, and those that Kafka's tools assume to be internal. */
+const reservedNames = new Set([
+  '__groups',
+  '__transactions',
+  '__queues',
+  '__locks',
+  kafkaOffsetsTopic,
+  '__transaction_state',
+  '__share_group_state',
+  '__cluster_metadata',
+]);
+
+/**
+ * Whether the name is, or collides with, that of an internal topic. Other names may start with two
+ * underscores, as Debezium's heartbeat topics do.
+ */
+export function isReservedTopicName(name: string): boolean {
+  return /^[._]{2}/.test(name) && reservedNames.has(normalizeTopicName(name));
+}
 
 /** The internal topic that stores consumer group state. */
 export const groupsTopic = '__groups';

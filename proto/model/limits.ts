@@ -97,6 +97,13 @@ export const limits = {
    * of 1,000 partitions each.
    */
   maxPendingWrites: 262_144,
+  /**
+   * Produce requests that wait for a compressed batch to be validated. Above this, or above half of it
+   * on one connection, further ones fail with OVERLOADED.
+   */
+  maxUnvalidatedBytes: 256 * MiB,
+  /** How long such a request may wait. Its remaining batches then fail with OVERLOADED. */
+  maxValidationWaitMs: 30_000,
   /** Memory of requests in flight to other leaders. Above this, forwarding fails with OVERLOADED. */
   maxLeaderForwardBytes: 32 * MiB,
   /** Fetched batches waiting to be decoded into plain records. More fail with OVERLOADED. */

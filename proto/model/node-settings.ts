@@ -170,6 +170,11 @@ const definitions = {
     2 * MiB,
     'Rate at which flushed log data is re-read to detect corruption. 0 disables scrubbing.',
   ),
+  'auto-create-topics': define(
+    oneOf('on', 'off'),
+    'off',
+    'Whether a missing topic is created, with one partition, when a Kafka client asks for that. "highwater dev" and highwater/testing turn this on.',
+  ),
   'log-level': define(
     oneOf('debug', 'info', 'warn', 'error', 'silent'),
     'info',
@@ -288,6 +293,7 @@ function toConfig(text: (name: SettingName) => string) {
     diskReserveBytes: number('disk-reserve-bytes'),
     retentionCheckMs: number('retention-check-ms'),
     offsetsRetentionMs: number('offsets-retention-ms'),
+    autoCreateTopics: text('auto-create-topics') === 'on',
     cleanerCheckMs: number('cleaner-check-ms'),
     cleanerBytesPerSecond: number('cleaner-bytes-per-second'),
     cleanerMemoryBytes: number('cleaner-memory-bytes'),

@@ -57,6 +57,13 @@ export const topicSettings: readonly SettingDefinition[] = [
     description: 'Maximum size of a record batch, after compression.',
   },
   {
+    name: 'message.timestamp.type',
+    type: { kind: 'choice', values: ['CreateTime', 'LogAppendTime'] },
+    default: 'CreateTime',
+    description:
+      "Whether records keep the producer's timestamp (CreateTime) or get the time at which the leader appended them (LogAppendTime).",
+  },
+  {
     name: 'flush',
     type: { kind: 'choice', values: ['ack', 'os'] },
     default: 'ack',
@@ -89,6 +96,12 @@ export const topicSettings: readonly SettingDefinition[] = [
     default: 'fail',
     description:
       'What happens after semi.sync.timeout.ms: the write fails (fail), or is acknowledged at acks=leader and reported as such (degrade).',
+  },
+  {
+    name: 'kafka.acks.one',
+    type: { kind: 'choice', values: ['leader', 'semi-sync'] },
+    default: 'leader',
+    description: 'The acknowledgement level that a Kafka client gets with acks=1.',
   },
   {
     name: 'replica.lag.time.max.ms',
@@ -134,6 +147,7 @@ export interface TopicSettings {
   readonly segmentBytes: number;
   readonly segmentMs: number;
   readonly maxMessageBytes: number;
+  readonly usesLogAppendTime: boolean;
   readonly flush: FlushMode;
   /** Undefined if not set. Use `effectiveMinIsr` for the value that applies to a partition. */
   readonly minInsyncReplicas: number | undefined;
@@ -141,6 +155,7 @@ export interface TopicSettings {
   readonly semiSyncReplicas: number | 'majority';
   readonly semiSyncTimeoutMs: number;
   readonly semiSyncOnTimeout: 'fail' | 'degrade';
+  readonly kafkaAcksOne: 'leader' | 'semi-sync';
   readonly maxLagTimeMs: number;
   readonly uncleanRecovery: 'wait' | 'longest';
   /** `cleanup.policy` includes `compact`. */
@@ -183,6 +198,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     segmentBytes: number('segment.bytes'),
     segmentMs: number('segment.ms'),
     maxMessageBytes: number('max.message.bytes'),
+    usesLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
     flush: text('flush') === 'os' ? 'os' : 'ack',
     minInsyncReplicas: config.has('min.insync.replicas')
       ? number('min.insync.replicas')
@@ -190,6 +206,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     semiSyncReplicas: semiSync === 'majority' ? semiSync : Number(semiSync),
     semiSyncTimeoutMs: number('semi.sync.timeout.ms'),
     semiSyncOnTimeout: text('semi.sync.on.timeout') === 'degrade' ? 'degrade' : 'fail',
+    kafkaAcksOne: text('kafka.acks.one') === 'semi-sync' ? 'semi-sync' : 'leader',
     maxLagTimeMs: number('replica.lag.time.max.ms'),
     uncleanRecovery: text('unclean.recovery') === 'longest' ? 'longest' : 'wait',
     compacts: text('cleanup.policy').includes('compact'),

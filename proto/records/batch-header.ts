@@ -205,3 +205,22 @@ export function* batchHeaders(batches: Buffer): Generator<BatchHeader> {
     at += header.byteLength;
   }
 }
+
+/**
+ * Sets a batch's max timestamp in place and returns the new header. With `isAppendTime`, readers use
+ * it as the timestamp of every record. This recomputes the checksum, so verify the old one first.
+ */
+export function stampTimestamp(
+  bytes: Buffer,
+  header: BatchHeader,
+  maxTimestamp: number,
+  isAppendTime: boolean,
+): BatchHeader {
+  const { at, byteLength } = header;
+  const attributes = header.attributes | (isAppendTime ? attributeBits.logAppendTime : 0);
+  bytes.writeUInt16BE(attributes, at + layout.attributes);
+  writeInt64(bytes, maxTimestamp, at + layout.maxTimestamp);
+  const crc = crc32c(bytes.subarray(at + layout.attributes, at + byteLength));
+  bytes.writeUInt32BE(crc, at + layout.crc);
+  return { ...header, attributes, maxTimestamp, crc };
+}

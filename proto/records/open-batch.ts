@@ -19,31 +19,48 @@ export function openBatch(bytes: Buffer, header: BatchHeader): RecordCursor | Ba
   return 'kind' in span ? span : new RecordCursor(header, span);
 }
 
-/** Like `openBatch`, but returns the byte range of the uncompressed records. */
-export function validateRecords(bytes: Buffer, header: BatchHeader): RecordSpan | BatchError {
-  const span = recordSpan(bytes, header);
-  if ('kind' in span) return span;
-  return findRecordError(header, span) ?? span;
+/** The uncompressed records of a valid batch. */
+export interface ValidRecords extends RecordSpan {
+  /** The largest create time, or -1 if there is none. The header may state a different one. */
+  readonly maxTimestamp: number;
 }
 
-function recordSpan(bytes: Buffer, header: BatchHeader): RecordSpan | BatchError {
+/** Like `openBatch`, but returns the byte range. `maxBytes` lowers the decompression limit. */
+export function validateRecords(
+  bytes: Buffer,
+  header: BatchHeader,
+  maxBytes?: number,
+): ValidRecords | BatchError {
   const from = header.at + layout.records;
   const to = header.at + header.byteLength;
-  if (header.compression === 0) return { bytes, from, to };
-  const records = decompress(header.compression, bytes.subarray(from, to));
-  return Buffer.isBuffer(records) ? { bytes: records, from: 0, to: records.length } : records;
+  if (header.compression === 0) return walkRecords(header, bytes, from, to);
+  const records = decompress(header.compression, bytes.subarray(from, to), maxBytes);
+  return Buffer.isBuffer(records) ? walkRecords(header, records, 0, records.length) : records;
 }
 
-function findRecordError(header: BatchHeader, span: RecordSpan): BatchError | undefined {
-  const reader = new ByteReader(span.bytes, span.from, span.to);
+function walkRecords(
+  header: BatchHeader,
+  bytes: Buffer,
+  from: number,
+  to: number,
+): ValidRecords | BatchError {
+  const reader = new ByteReader(bytes, from, to);
   let lastDelta = -1;
+  let maxTimestamp = -1;
   for (let index = 0; index < header.recordCount; index++) {
     const length = reader.varint();
     const end = reader.at + length;
-    if (length < 0 || end > span.to) reader.fail(`invalid record length ${length}`);
+    if (length < 0 || end > to) reader.fail(`invalid record length ${length}`);
     else reader.end = end;
 
-    const delta = checkRecord(reader, header);
+    if (reader.byte() !== 0) reader.fail('record attributes must be 0');
+    const timestamp = header.baseTimestamp + reader.varlong();
+    if (!Number.isSafeInteger(timestamp)) reader.fail('timestamp exceeds 2^53 - 1');
+    const delta = reader.varint();
+    skipNullable(reader);
+    skipNullable(reader);
+    checkHeaders(reader);
+
     if (reader.error !== undefined) return invalidRecord(index, reader.error);
     if (reader.at !== end) return invalidRecord(index, 'unexpected bytes after the headers');
     if (delta <= lastDelta || delta > header.lastOffsetDelta) {
@@ -53,23 +70,12 @@ function findRecordError(header: BatchHeader, span: RecordSpan): BatchError | un
       );
     }
     lastDelta = delta;
-    reader.end = span.to;
+    if (timestamp > maxTimestamp) maxTimestamp = timestamp;
+    reader.end = to;
   }
-  return reader.at === span.to
-    ? undefined
+  return reader.at === to
+    ? { bytes, from, to, maxTimestamp }
     : invalidRecord(header.recordCount, 'unexpected bytes after the last record');
-}
-
-/** Validates the fields after a record's length and returns its offset delta. */
-function checkRecord(reader: ByteReader, header: BatchHeader): number {
-  if (reader.byte() !== 0) reader.fail('record attributes must be 0');
-  const timestamp = header.baseTimestamp + reader.varlong();
-  if (!Number.isSafeInteger(timestamp)) reader.fail('timestamp exceeds 2^53 - 1');
-  const delta = reader.varint();
-  skipNullable(reader);
-  skipNullable(reader);
-  checkHeaders(reader);
-  return delta;
 }
 
 function checkHeaders(reader: ByteReader): void {

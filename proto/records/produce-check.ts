@@ -1,6 +1,6 @@
 /**
- * Validates a produced batch before it is appended (bad-input cases F14 to F16). Only the header
- * and checksum are checked. Consumers validate the records when they decode them.
+ * Validates a produced batch before it is appended (bad-input cases F14 to F16). This covers the
+ * header and checksum. The broker then checks the records with `validateRecords`.
  *
  * Producers may set only the codec and the transactional attribute. The base offset and leader
  * epoch that they send are overwritten.
@@ -15,8 +15,6 @@ import { isTransactional } from './control-batch.ts';
 export interface ProduceLimits {
   /** The topic's `max.message.bytes`, applied to the batch as sent. */
   readonly maxBatchBytes: number;
-  /** The wall-clock time, used to reject timestamps too far in the future. */
-  readonly nowMs: number;
 }
 
 /** Checks that the span holds exactly one valid batch, and returns its header. Never throws. */
@@ -48,14 +46,13 @@ export function checkProducedBatch(
     checkRecordCount(header) ??
     checkAttributes(header) ??
     checkProducer(header) ??
-    checkTimestamps(header, produceLimits) ??
+    checkBaseTimestamp(header) ??
     header
   );
 }
 
 function checkRecordCount(header: BatchHeader): BatchError | undefined {
-  // The count is not verified by decompressing, so keep a tiny batch from claiming billions of
-  // offsets.
+  // Rejects an impossible count before any work is spent on decompression.
   const maxBytes = decompressionLimit(header.byteLength - batchHeaderBytes);
   if (header.recordCount * minRecordBytes > maxBytes) {
     return batchError(
@@ -103,25 +100,16 @@ function formatSeconds(ms: number): string {
   return `${Math.round(ms / 1000)} s`;
 }
 
-function checkTimestamps(
-  header: BatchHeader,
-  produceLimits: ProduceLimits,
-): BatchError | undefined {
-  const { baseTimestamp: first, maxTimestamp: latest } = header;
-  if (first < -1 || latest < -1)
-    return batchError('INVALID_TIMESTAMP', 'batch timestamp is negative');
-  // Some encoders leave this unset because Kafka corrects it. Retention and time lookups rely on
-  // it.
-  if (latest < first) {
-    return batchError(
-      'INVALID_TIMESTAMP',
-      `batch max timestamp ${latest} is below its base timestamp ${first}; set it to the newest record's timestamp`,
-    );
-  }
-  if (latest <= produceLimits.nowMs + limits.maxTimestampAheadMs) return undefined;
-  const [ahead, limit] = [latest - produceLimits.nowMs, limits.maxTimestampAheadMs].map(
-    formatSeconds,
-  );
+function checkBaseTimestamp({ baseTimestamp }: BatchHeader): BatchError | undefined {
+  return baseTimestamp < -1
+    ? batchError('INVALID_TIMESTAMP', 'batch timestamp is negative')
+    : undefined;
+}
+
+/** Rejects a record from the far future, which would suspend retention and expire producers. */
+export function checkMaxTimestamp(latest: number, nowMs: number): BatchError | undefined {
+  if (latest <= nowMs + limits.maxTimestampAheadMs) return undefined;
+  const [ahead, limit] = [latest - nowMs, limits.maxTimestampAheadMs].map(formatSeconds);
   return batchError(
     'INVALID_TIMESTAMP',
     `timestamp ${latest} is ${ahead} ahead of this broker's clock (limit: ${limit}); check the producer's and the broker's clocks`,

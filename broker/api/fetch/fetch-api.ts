@@ -1,6 +1,7 @@
 import { offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Admission } from '../admission.ts';
+import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   type ClientStream,
   errorToFailure,
@@ -86,6 +87,8 @@ export class FetchApi {
       if (onDenied === 'fail-request') throw error;
       return unreadable(read, errorToFailure(error));
     }
+    const epochFailure = checkLeaderEpoch(this.#options.partitions, read, found.replica);
+    if (epochFailure !== undefined) return unreadable(read, epochFailure);
     return new PartitionReader(found, read, level, this.#options);
   }
 }

@@ -1,26 +1,44 @@
-/** ListOffsets: the start or end of a partition, or the offset for a timestamp. */
+/** Looks up offsets: the start or end of a partition, a timestamp, or the end of a leader epoch. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
-import { leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { highWatermarkUnknown, type PartitionRef, withLeaderHint } from '../hosted-partitions.ts';
+import {
+  checkLeaderEpoch,
+  highWatermarkUnknown,
+  type PartitionRef,
+  withLeaderHint,
+} from '../hosted-partitions.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
 import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';
 import { type OffsetAndEpoch, type ReadLevel, requiresLeader } from './partition-reader.ts';
+import { findByTimestamp, findMaxTimestamp } from './timestamp-search.ts';
 
 export interface OffsetQuery extends PartitionRef {
   /** A number is a timestamp, in milliseconds since the Unix epoch. */
-  readonly target: 'earliest' | 'latest' | number;
+  readonly target:
+    | 'earliest'
+    | 'latest'
+    | 'max-timestamp'
+    | number
+    | { readonly endOfEpoch: LeaderEpoch };
+  /** If set, the query fails unless the partition is in this leader epoch. */
+  readonly leaderEpoch?: LeaderEpoch | undefined;
+}
+
+interface OffsetsApiOptions extends FetchApiOptions {
+  readonly inspector: BatchInspector;
 }
 
 export interface OffsetResult {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
-  /** Absent on failure, and if no record is at or after the timestamp. */
+  /** Absent on failure, if no record is at or after the timestamp, and for a future epoch. */
   readonly position?: OffsetAndEpoch;
   readonly timestamp?: number;
   readonly failure?: Failure;
@@ -45,10 +63,10 @@ interface Lookup {
 const maxConcurrentSearches = 8;
 
 export class OffsetsApi {
-  readonly #options: FetchApiOptions;
+  readonly #options: OffsetsApiOptions;
   readonly #searches = new Semaphore(maxConcurrentSearches);
 
-  constructor(options: FetchApiOptions) {
+  constructor(options: OffsetsApiOptions) {
     this.#options = options;
   }
 
@@ -80,7 +98,9 @@ export class OffsetsApi {
       stopSearching();
       for (const proof of lookup.proofs) proof.cancel();
     };
-    const hasSearches = queries.some(({ target }) => typeof target === 'number');
+    const hasSearches = queries.some(
+      ({ target }) => typeof target === 'number' || target === 'max-timestamp',
+    );
     const timer = hasSearches
       ? clock.after((context.deadlineMs - clock.now()) / 2, stopSearching)
       : undefined;
@@ -101,6 +121,8 @@ export class OffsetsApi {
       if (found.kind === 'failed') return { topicId, partition, failure: found.failure };
       const { topic, replica } = found;
       admission.authorize(lookup.context, 'describe', { kind: 'topic', name: topic.name });
+      const epochFailure = checkLeaderEpoch(partitions, query, replica);
+      if (epochFailure !== undefined) return { topicId, partition, failure: epochFailure };
       if (requiresLeader(lookup.level) && !replica.isLeader) {
         const failure = createFailure('NOT_LEADER', { facts: partitions.leaderHint(query) });
         return { topicId, partition, failure };
@@ -127,8 +149,15 @@ export class OffsetsApi {
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
     const { log, highWatermark, latestOffset } = replica;
     if (target === 'earliest') return { position: withEpoch(replica, log.startOffset) };
+    if (typeof target === 'object') {
+      const end = replica.endOfEpoch(target.endOfEpoch);
+      return end === undefined ? {} : { position: { offset: end.offset, leaderEpoch: end.epoch } };
+    }
+    if (target === 'max-timestamp' && latestOffset === undefined) throw highWatermarkUnknown();
     if (target !== 'latest') {
-      const search = () => log.findTimestamp(target, highWatermark);
+      const scope = { log, inspector: this.#options.inspector, below: highWatermark };
+      const search = () =>
+        target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
       const found = await queueSlots.run(() => this.#searches.run(search, searchCutoff.signal));
       if (found !== undefined)
         return { position: withEpoch(replica, found.offset), timestamp: found.timestamp };

@@ -39,6 +39,8 @@ export interface PartitionRead extends PartitionRef {
   readonly offset: Offset;
   /** The leader epoch of the record before `offset`, to detect truncation. 0 means unknown. */
   readonly offsetEpoch?: LeaderEpoch | undefined;
+  /** If set, the read fails unless the partition is in this leader epoch when the fetch starts. */
+  readonly leaderEpoch?: LeaderEpoch | undefined;
   /** The newest position that the client's session has seen. */
   readonly token?: OffsetAndEpoch | undefined;
   /** The exclusive end of a bounded read, and the leader epoch of the record before it. */

@@ -25,6 +25,7 @@ import {
   requiresLeader,
 } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { MetadataSource } from '../metadata-source.ts';
 import type { ProduceApi } from '../produce/produce-api.ts';
 import type {
@@ -60,6 +61,7 @@ interface PlainRecordsApiOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly admission: Admission;
+  readonly inspector: BatchInspector;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
   readonly leaders: LeaderGateway;
@@ -82,7 +84,7 @@ export class PlainRecordsApi {
 
   constructor(options: PlainRecordsApiOptions) {
     this.#options = options;
-    this.#decoder = new RecordDecoder(options.clock);
+    this.#decoder = new RecordDecoder(options.clock, options.inspector);
   }
 
   /** Like `ProduceApi.produce`, but forwards plain records. Encoded batches are never forwarded. */

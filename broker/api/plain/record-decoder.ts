@@ -9,9 +9,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
-import { decompressionLimit, loadCompression } from '../../../proto/records/compression/codecs.ts';
-import { compressionNames } from '../../../proto/records/compression-id.ts';
-import { validateRecords } from '../../../proto/records/open-batch.ts';
+import { decompressionLimit } from '../../../proto/records/compression/codecs.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
@@ -20,6 +18,7 @@ import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing
 import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { PlainRecord } from '../produce/produce-request.ts';
 import { createFailure, type Failure, type RequestContext } from '../request.ts';
 
@@ -40,14 +39,18 @@ export interface FetchedPartition {
 /** Upper bounds on the encoded size of a record and of a header, apart from their contents. */
 const recordOverheadBytes = 48;
 const headerOverheadBytes = 32;
+/** A batch can hold millions of records before the requested offset. */
+const skippedRecordsPerSlice = 100_000;
 
 export class RecordDecoder {
   readonly #clock: Clock;
+  readonly #inspector: BatchInspector;
   readonly #semaphore = new Semaphore(1);
   readonly #queued = new MemoryBudget(limits.maxUndecodedBytes);
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, inspector: BatchInspector) {
     this.#clock = clock;
+    this.#inspector = inspector;
   }
 
   /** Returns up to `maxBytes` of records, or one larger record. Throws OVERLOADED if the queue is full. */
@@ -62,7 +65,7 @@ export class RecordDecoder {
     try {
       return await this.#semaphore.run(async () => {
         await yieldToEventLoop(this.#clock);
-        const builder = new ResponseBuilder(this.#clock, context.signal, maxBytes);
+        const builder = new ResponseBuilder(this.#clock, this.#inspector, context.signal, maxBytes);
         const results: PartitionRecords[] = [];
         for (const partition of fetched) results.push(await builder.add(partition));
         return results;
@@ -76,13 +79,15 @@ export class RecordDecoder {
 /** Fills one response in request order. */
 class ResponseBuilder {
   readonly #slice: TimeSlice;
+  readonly #inspector: BatchInspector;
   readonly #signal: AbortSignal;
   #freeBytes: number;
   #recordCount = 0;
   #decompressedBytes = 0;
 
-  constructor(clock: Clock, signal: AbortSignal, maxBytes: number) {
+  constructor(clock: Clock, inspector: BatchInspector, signal: AbortSignal, maxBytes: number) {
     this.#slice = new TimeSlice(clock, { maxMs: 5 });
+    this.#inspector = inspector;
     this.#signal = signal;
     this.#freeBytes = maxBytes;
   }
@@ -129,7 +134,8 @@ class ResponseBuilder {
     const end = Math.min(batchEnd, read.endOffset ?? batchEnd);
     const cursor = await this.#open(bytes, header);
     if (!(cursor instanceof RecordCursor)) return undecodable(cursor, header.baseOffset, batchEnd);
-    while (cursor.next() && cursor.offset < end) {
+    for (let count = 1; cursor.next() && cursor.offset < end; count++) {
+      if (count % skippedRecordsPerSlice === 0) await this.#slice.yield();
       if (cursor.offset < read.offset) continue;
       const size = recordBytes(cursor);
       if (size > limits.maxBatchBytes) {
@@ -145,17 +151,15 @@ class ResponseBuilder {
   }
 
   async #open(bytes: Buffer, header: BatchHeader): Promise<RecordCursor | DecodeProblem> {
-    try {
-      await loadCompression(compressionNames[header.compression]);
-    } catch (caught) {
-      const { code, message } = HighwaterError.from(caught);
-      return { code, reason: message };
+    const result = await this.#inspector.inspect({ bytes, header, keepsRecords: true });
+    if (result.kind === 'error') {
+      if (result.code === 'OVERLOADED') throw new HighwaterError(result.code, result.reason);
+      // A rejected batch may have been decompressed up to its limit.
+      this.#decompressedBytes += decompressionLimit(header.byteLength);
+      return result;
     }
-    const span = validateRecords(bytes, header);
-    // A rejected batch may have been decompressed up to its limit.
-    this.#decompressedBytes +=
-      'kind' in span ? decompressionLimit(header.byteLength) : span.to - span.from;
-    return 'kind' in span ? span : new RecordCursor(header, span);
+    this.#decompressedBytes += result.uncompressedBytes;
+    return new RecordCursor(header, { bytes: result.records, from: 0, to: result.records.length });
   }
 }
 

@@ -1,7 +1,8 @@
 /**
  * The write path. Each partition of a request is validated, appended and acknowledged
  * independently, and the response is ready when the last one completes. A producer's batches are
- * appended in arrival order: synchronously, unless one has to wait at the `AppendGate`.
+ * appended in arrival order: synchronously, unless one has to wait in the `ValidationQueue` for its
+ * records to be decompressed, or at the `AppendGate` for a coordinator.
  *
  * A write that awaits acknowledgement must not retain its request, whose decoded records can be
  * many times larger than their bytes. Closures created in one function share a V8 context, so
@@ -12,15 +13,9 @@ import { copyUnpooled, RetentionDebt, shrinkToFit } from '../../../proto/model/b
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type ProducerId, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import {
-  type LeaderEpoch,
-  type ProducerEpoch,
-  producerEpoch,
-} from '../../../proto/model/offset.ts';
+import { type ProducerEpoch, producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import type { BatchError } from '../../../proto/records/batch-error.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
-import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
@@ -28,11 +23,14 @@ import type { Principal } from '../../security/authorizer.ts';
 import type { Admission, PendingWrites } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import {
+  checkLeaderEpoch,
   checkNotInternal,
   type HostedPartition,
   type HostedPartitions,
   withLeaderHint,
 } from '../hosted-partitions.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
 import {
   type ClientStream,
   createFailure,
@@ -49,6 +47,7 @@ import {
   isAlreadyWritten,
 } from './append-gate.ts';
 import { type AwaitStoredRequest, type AwaitStoredResult, awaitStored } from './await-stored.ts';
+import { acceptRecords, validateHeader } from './batch-acceptance.ts';
 import type {
   PartitionWrite,
   PlainRecord,
@@ -56,10 +55,12 @@ import type {
   ProduceResponse,
   WriteResult,
 } from './produce-request.ts';
-import { type ProduceCallback, ProduceSession } from './produce-session.ts';
+import { estimateRequestBytes, type ProduceCallback, ProduceSession } from './produce-session.ts';
+import { ValidationQueue } from './validation-queue.ts';
 
 export interface ProduceApiOptions {
   readonly admission: Admission;
+  readonly inspector: BatchInspector;
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
   readonly clock: Clock;
@@ -73,18 +74,25 @@ export interface ProducerIdentity {
 /** What a pending write may keep. The full context would retain the connection via its signal. */
 interface Writer {
   readonly principal: Principal;
+  readonly connection: string;
   readonly pending: PendingWrites;
 }
 
-/** The settings that all writes of one request share. */
+/** The settings that all writes of one request share, and how far the request has got. */
 interface AppendPlan {
   readonly writer: Writer;
   readonly acks: ProduceRequest['acks'];
+  readonly usesTopicAcks: boolean;
   readonly deadlineMs: number;
-  readonly isOverloaded: boolean;
+  isOverloaded: boolean;
   readonly shouldCopy: boolean;
   readonly payload: Buffer;
   readonly complete: CompleteWrite;
+  /** The index of the first write that has been neither appended nor rejected. */
+  nextIndex: number;
+  appendedBytes: number;
+  /** The worker's result for the write at `nextIndex`. */
+  inspection: Inspection | undefined;
 }
 
 interface PlannedAppend extends AppendCandidate {
@@ -108,12 +116,14 @@ export class ProduceApi {
    * copied.
    */
   readonly #retention = new RetentionDebt();
+  readonly #validationQueue: ValidationQueue;
   /** The unused part of this broker's ID block. A restart abandons it (rule B6.1). */
   #producerIds = { next: 0, end: 0 };
   #allocating: Promise<void> | undefined;
 
   constructor(options: ProduceApiOptions) {
     this.#options = options;
+    this.#validationQueue = new ValidationQueue(options.clock);
     this.#gate = new AppendGate(options.clock, (append, failure) => this.#finish(append, failure));
   }
 
@@ -185,6 +195,7 @@ export class ProduceApi {
   #createWriter(context: RequestContext): Writer {
     return {
       principal: context.principal,
+      connection: context.connection,
       pending: this.#options.admission.openPendingWrites(context),
     };
   }
@@ -196,32 +207,71 @@ export class ProduceApi {
     const plan: AppendPlan = {
       writer,
       acks,
+      usesTopicAcks: request.usesTopicAcks === true,
       deadlineMs: this.#options.clock.now() + Math.min(request.timeoutMs, maxTimeoutMs),
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
       shouldCopy: this.#retention.shouldCopy,
       payload: request.payload,
       complete,
+      nextIndex: 0,
+      appendedBytes: 0,
+      inspection: undefined,
     };
-    let appendedBytes = 0;
-    partitions.forEach((write, index) => {
+    if (this.#validationQueue.isWaiting(writer.connection)) return this.#defer(plan, request);
+    const job = this.#appendRemaining(plan, request);
+    if (job !== undefined) this.#defer(plan, request, job);
+  }
+
+  /** Finishes a request asynchronously. After each wait, the write passes every check again. */
+  #defer(plan: AppendPlan, request: ProduceRequest, firstJob?: InspectionJob): void {
+    const { inspector, clock } = this.#options;
+    const giveUpMs = clock.now() + limits.maxValidationWaitMs;
+    const finish = async (): Promise<void> => {
+      let job = firstJob;
+      do {
+        if (clock.now() > giveUpMs) plan.isOverloaded = true;
+        else if (job !== undefined) plan.inspection = await inspector.inspectInWorker(job);
+        job = this.#appendRemaining(plan, request);
+      } while (job !== undefined);
+    };
+    if (this.#validationQueue.tryAdd(plan.writer.connection, estimateRequestBytes(request), finish))
+      return;
+    plan.isOverloaded = true;
+    this.#appendRemaining(plan, request);
+  }
+
+  /** Appends or rejects writes in order. Stops at one that needs the worker, and returns its job. */
+  #appendRemaining(
+    plan: AppendPlan,
+    { partitions, payload }: ProduceRequest,
+  ): InspectionJob | undefined {
+    for (
+      let write = partitions[plan.nextIndex];
+      write !== undefined;
+      write = partitions[++plan.nextIndex]
+    ) {
       let { topicId } = write;
       let failure: Failure | undefined;
       try {
         const found = this.#options.partitions.find(write);
         if (found.kind === 'failed') failure = found.failure;
         else {
-          const appended = this.#append(plan, found, write, index);
+          const appended = this.#append(plan, found, write, plan.nextIndex);
           topicId = found.topic.topicId;
-          if (typeof appended === 'number') appendedBytes += appended;
-          else failure = appended;
+          if (typeof appended === 'number') plan.appendedBytes += appended;
+          else if ('code' in appended) failure = appended;
+          else return appended;
         }
       } catch (caught) {
         failure = errorToFailure(caught);
       }
-      if (failure !== undefined) complete(index, { topicId, partition: write.partition, failure });
-    });
-    this.#retention.record(request.payload, appendedBytes, plan.shouldCopy);
+      plan.inspection = undefined;
+      if (failure !== undefined)
+        plan.complete(plan.nextIndex, { topicId, partition: write.partition, failure });
+    }
+    this.#retention.record(payload, plan.appendedBytes, plan.shouldCopy);
+    return undefined;
   }
 
   /**
@@ -247,28 +297,36 @@ export class ProduceApi {
     };
   }
 
-  /** Validates one write and submits it. Returns the payload bytes that the log has kept so far. */
+  /**
+   * Validates one write and submits it. Returns the payload bytes that the log has kept so far, or the
+   * job that the worker must run first.
+   */
   #append(
     plan: AppendPlan,
     hosted: HostedPartition,
     write: PartitionWrite,
     index: number,
-  ): number | Failure {
-    const { admission, clock } = this.#options;
+  ): number | Failure | InspectionJob {
+    const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
     admission.authorize(plan.writer, 'write', { kind: 'topic', name: topic.name });
     checkNotInternal(topic.name);
-    const epochFailure = this.#checkLeaderEpoch(write, replica.leaderEpoch);
+    const epochFailure = checkLeaderEpoch(partitions, write, replica);
     if (epochFailure !== undefined) return epochFailure;
     const batch = toBatch(data, plan.shouldCopy, clock);
-    const header = validateBatch(batch, hosted, clock.wall());
-    if (header.kind === 'error')
-      return createFailure(header.code, { message: header.reason, outcome: 'not-written' });
-    if (plan.isOverloaded) return overloaded(replica, header);
+    const sent = validateHeader(batch, hosted);
+    if (sent.kind === 'error') return invalidBatch(sent);
+    if (plan.isOverloaded) return overloaded(replica, sent);
+    const job = { bytes: batch, header: sent };
+    const inspection = plan.inspection ?? inspector.tryInline(job);
+    if (inspection === undefined) return job;
+    const header = acceptRecords(job, inspection, hosted, clock.wall());
+    if (header.kind === 'error') return invalidBatch(header);
 
     const endBefore = replica.logEndOffset;
-    const { acks, deadlineMs, payload, complete } = plan;
+    const { deadlineMs, payload, complete } = plan;
+    const acks = (plan.usesTopicAcks && topic.kafkaAcksOne) || plan.acks;
     this.#gate.submit({
       hosted,
       write,
@@ -289,11 +347,11 @@ export class ProduceApi {
     const { hosted, write, batch, header, index, complete } = append;
     const { replica, topic } = hosted;
     // The epoch may have changed while the batch waited.
-    const failure = rejection ?? this.#checkLeaderEpoch(write, replica.leaderEpoch);
+    const failure = rejection ?? checkLeaderEpoch(this.#options.partitions, write, replica);
     if (failure !== undefined)
       return complete(index, { topicId: topic.topicId, partition: write.partition, failure });
     const endBefore = replica.logEndOffset;
-    replica.produce(batch, header, append, this.#ackCallback(hosted, write, index, complete));
+    replica.produce(batch, header, append, this.#ackCallback(append));
     // The result cannot tell whether the log grew: a duplicate can time out just like a new batch.
     if (replica.logEndOffset > endBefore)
       this.#options.admission.traffic.recordProduce(
@@ -303,24 +361,23 @@ export class ProduceApi {
       );
   }
 
-  #checkLeaderEpoch(write: PartitionWrite, current: LeaderEpoch | undefined): Failure | undefined {
-    const expected = write.leaderEpoch;
-    if (expected === undefined || current === undefined || expected === current) return undefined;
-    const facts = { ...this.#options.partitions.leaderHint(write), leaderEpoch: current };
-    return createFailure(expected < current ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH', {
-      facts,
-    });
-  }
-
-  #ackCallback(
-    { topic: { topicId }, replica }: HostedPartition,
-    { partition, expectedOffset }: PartitionWrite,
-    index: number,
-    complete: CompleteWrite,
-  ): (result: ProduceResult) => void {
+  #ackCallback({
+    hosted: {
+      topic: { topicId, usesLogAppendTime },
+      replica,
+    },
+    write: { partition, expectedOffset },
+    header: { maxTimestamp },
+    index,
+    complete,
+  }: PlannedAppend): (result: ProduceResult) => void {
     return (result) => {
-      if (result.kind !== 'failed')
-        return complete(index, { topicId, partition, receipt: result.receipt });
+      if (result.kind !== 'failed') {
+        const { receipt } = result;
+        const { logStartOffset } = replica;
+        const logAppendTime = usesLogAppendTime && !receipt.isDuplicate ? maxTimestamp : undefined;
+        return complete(index, { topicId, partition, receipt, logStartOffset, logAppendTime });
+      }
       const { code, outcome } = result;
       const facts = this.#options.partitions.leaderHint({ topicId, topic: '', partition });
       const { logEndOffset } = replica;
@@ -360,26 +417,8 @@ function encodeRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
   return shrinkToFit(builder.seal());
 }
 
-/**
- * Validates a batch against the topic's size limit and the clock. Either may have changed since a
- * retried batch was first written, so they only apply to a batch that is certainly new (rule 6.9).
- */
-function validateBatch(
-  batch: Buffer,
-  { topic, replica }: HostedPartition,
-  nowMs: number,
-): BatchHeader | BatchError {
-  const span = { at: 0, end: batch.length };
-  const strict = checkProducedBatch(batch, span, { maxBatchBytes: topic.maxBatchBytes, nowMs });
-  if (strict.kind === 'batch') return strict;
-  const lenient = checkProducedBatch(batch, span, {
-    maxBatchBytes: limits.maxBatchBytes,
-    nowMs: Number.POSITIVE_INFINITY,
-  });
-  if (lenient.kind !== 'batch') return strict;
-  // Only a leader with loaded producer state can tell. Any other replica rejects the append itself.
-  const verdict = replica.isLeader ? replica.log.checkSequence(lenient) : undefined;
-  return verdict === undefined || isAlreadyWritten(verdict) ? lenient : strict;
+function invalidBatch({ code, reason }: UnreadableBatch): Failure {
+  return createFailure(code, { message: reason, outcome: 'not-written' });
 }
 
 /** A duplicate would wait too, so it is also rejected, but never as `not-written` (rule 6.9). */
@@ -388,7 +427,7 @@ function overloaded(replica: Partition, header: BatchHeader): Failure {
     ? 'maybe-written'
     : 'not-written';
   return createFailure('OVERLOADED', {
-    message: 'too many writes on this connection are waiting for acknowledgement',
+    message: 'too many writes on this connection are waiting for validation or acknowledgement',
     outcome,
   });
 }

@@ -9,6 +9,8 @@ export interface ProduceRequest {
   /** A correlation ID, echoed in the response. */
   readonly requestId: number;
   readonly acks: Acks;
+  /** Lets each topic's `kafka.acks.one` replace `acks`, for clients that cannot ask for `semi-sync`. */
+  readonly usesTopicAcks?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
   /** The buffer that all encoded batches of this request are views of, for memory accounting. */
@@ -45,6 +47,12 @@ export interface ProduceResponse {
 }
 
 export type WriteResult = { readonly topicId: TopicId; readonly partition: PartitionNumber } & (
-  | { readonly receipt: Receipt; readonly failure?: undefined }
+  | {
+      readonly receipt: Receipt;
+      readonly logStartOffset?: Offset;
+      /** The timestamp that the broker gave the records, if any. Unknown for a duplicate. */
+      readonly logAppendTime?: number | undefined;
+      readonly failure?: undefined;
+    }
   | { readonly failure: Failure }
 );

@@ -41,7 +41,7 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
 
   onRequest(request: ProduceRequest): void {
     if (this.#hasEnded) return;
-    const bytes = estimateBytes(request);
+    const bytes = estimateRequestBytes(request);
     // Read outside the callback, which would otherwise retain the request.
     const wantsResponse = request.acks !== 'none';
     this.#pendingBytes += bytes;
@@ -91,7 +91,8 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
   }
 }
 
-function estimateBytes({ partitions, payload }: ProduceRequest): number {
+/** The memory that a decoded request retains. */
+export function estimateRequestBytes({ partitions, payload }: ProduceRequest): number {
   let bytes = payload.length + objectBytes * (1 + partitions.length);
   for (const { data } of partitions) {
     if (!('records' in data)) continue;

@@ -96,11 +96,18 @@ export const produceError: ErrorMapping = (error) => {
   return produceErrorByCode(error);
 };
 
+/** For the topics in a Metadata response. */
+export const metadataError = createMapping('LEADER_NOT_AVAILABLE', {
+  PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',
+});
+
 /** For Fetch, ListOffsets and OffsetForLeaderEpoch. */
 export const fetchError = createMapping('OFFSET_NOT_AVAILABLE', {
   ...wrongBroker('NOT_LEADER_OR_FOLLOWER'),
   ...storageFailure('KAFKA_STORAGE_ERROR'),
   LEADERSHIP_LOST: 'NOT_LEADER_OR_FOLLOWER',
+  // The client then validates its position with OffsetForLeaderEpoch.
+  POSITION_LOST: 'FENCED_LEADER_EPOCH',
   FENCED_LEADER_EPOCH: 'FENCED_LEADER_EPOCH',
   UNKNOWN_LEADER_EPOCH: 'UNKNOWN_LEADER_EPOCH',
   PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',

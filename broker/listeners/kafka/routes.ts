@@ -1,8 +1,17 @@
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { registerFetch } from './fetch.ts';
+import { registerLogOffsets } from './log-offsets.ts';
+import { registerMetadata } from './metadata.ts';
+import { registerProduce } from './produce.ts';
 import { KafkaRouter } from './router.ts';
 
 /** Each function registers the handlers of one family of APIs. */
-const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [];
+const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
+  registerMetadata,
+  registerProduce,
+  registerFetch,
+  registerLogOffsets,
+];
 
 export function createKafkaRouter(api: BrokerApi): KafkaRouter {
   const router = new KafkaRouter();

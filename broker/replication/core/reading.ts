@@ -86,6 +86,21 @@ export function latestOffset(state: PartitionState): Offset | undefined {
 }
 
 /**
+ * Where `epoch` ends on the leader, for consumers that detect truncation themselves (KIP-320).
+ * Undefined for a future epoch. It is never capped at the high watermark, which would rewind them.
+ */
+export function endOfEpoch(
+  { role, log }: PartitionState,
+  epoch: LeaderEpoch,
+): Position | undefined {
+  if (role.kind !== 'leader' || epoch > role.epoch) return undefined;
+  if (epoch === role.epoch) return { epoch, offset: log.end };
+  const end = epochEnd(log, epoch);
+  // An epoch older than the history is echoed, because "unknown" makes a consumer reset its position.
+  return { epoch: end.epoch ?? epoch, offset: end.endOffset };
+}
+
+/**
  * True once the high watermark has reached the start of the epoch. Until then, earlier leaders may
  * have acknowledged more: after a restart it comes from a checkpoint, and stays there below min
  * ISR.

@@ -452,17 +452,21 @@ export class PartitionLog {
     return this.#tail.contains(from);
   }
 
-  /** Finds the first batch that has a record at or after `timestamp`. */
-  async findTimestamp(timestamp: number): Promise<TimestampMatch | undefined> {
+  /** Finds the first batch, from `minOffset` on, that has a record at or after `timestamp`. */
+  async findTimestamp(timestamp: number, minOffset = 0): Promise<TimestampMatch | undefined> {
     // Search unwritten batches in memory. Waiting for their write could hang on a full disk.
-    const unwritten = this.#tail.firstSince(timestamp, this.#writer.writtenEnd);
+    const unwritten = this.#tail.firstSince(
+      timestamp,
+      Math.max(minOffset, this.#writer.writtenEnd),
+    );
     const segments = await this.#loadForRead().catch((error: unknown) => {
       throw this.#toReadError(error);
     });
     for (;;) {
       const from = this.logStartOffset;
       try {
-        const search = () => searchByTimestamp(this.#context.handles, segments, timestamp, from);
+        const search = () =>
+          searchByTimestamp(this.#context.handles, segments, timestamp, Math.max(from, minOffset));
         return (await segments.retryIfSwapped(search)) ?? unwritten;
       } catch (error) {
         // If a concurrent deletion may have removed the file, search the remaining segments.

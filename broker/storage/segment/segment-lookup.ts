@@ -98,6 +98,7 @@ export async function searchByTimestamp(
     let found: TimestampMatch | undefined;
     const end = await scanFile(handles, segment.path, range, ({ header }) => {
       if (header.maxTimestamp < timestamp || header.lastOffset < from) return 'continue';
+      if (header.recordCount === 0) return 'continue';
       found = header;
       return 'stop';
     });

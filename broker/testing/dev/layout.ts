@@ -142,5 +142,6 @@ export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<strin
     ['peer-listen', node.peer],
     ['advertised-peer-listen', node.peerAdvertised],
     ['http-listen', node.http],
+    ['auto-create-topics', 'on'],
   ]);
 }

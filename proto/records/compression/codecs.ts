@@ -41,8 +41,12 @@ export function findCodec(id: CompressionId): CompressionCodec | undefined {
   return loaded.get(id);
 }
 
-/** Decompresses a batch's records, up to `decompressionLimit`. Never throws. */
-export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchError {
+/** Decompresses a batch's records, up to `maxBytes`. Never throws. */
+export function decompress(
+  id: CompressionId,
+  bytes: Buffer,
+  maxBytes = decompressionLimit(bytes.length),
+): Buffer | BatchError {
   const codec = loaded.get(id);
   if (codec === undefined) {
     return batchError(
@@ -51,7 +55,7 @@ export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchErro
     );
   }
   try {
-    return codec.decompress(bytes, decompressionLimit(bytes.length));
+    return codec.decompress(bytes, maxBytes);
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
     return batchError('CORRUPT_BATCH', `${compressionNames[id]}: ${text}`);

@@ -506,7 +506,7 @@ class FakeBroker {
         if (injected !== undefined) throw new HighwaterError(injected, injected);
         if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
         const maxBatchBytes = Number(topic.config.get('max.message.bytes') ?? limits.maxBatchBytes);
-        const rules = { maxBatchBytes, nowMs: this.clock.wall() };
+        const rules = { maxBatchBytes };
         const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
         if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
         const { base, last, isDuplicate } = partition.append(bytes, write.expectedOffset);

@@ -47,7 +47,7 @@ export const compressedBatchTarget: FuzzTarget = {
   check: checkBatchInvariants,
 };
 
-const rules = { maxBatchBytes: 1_048_576, nowMs: 1_800_000_000_000 };
+const rules = { maxBatchBytes: 1_048_576 };
 
 /** Fixes the batch length and checksum, so that a mutation reaches the record parser. */
 export function repairBatch(input: Buffer): Buffer {

@@ -4,7 +4,7 @@
  */
 import { type MetadataImage, topicByNormalizedName } from '../../../../proto/metadata/image.ts';
 import {
-  internalPrefix,
+  isReservedTopicName,
   isTopicName,
   topicNameExpected,
 } from '../../../../proto/metadata/topic-name.ts';
@@ -24,10 +24,10 @@ export function validateTopicName(
     const shown = JSON.stringify(name.slice(0, limits.maxTopicNameBytes + 1));
     return rejected('INVALID_TOPIC', `invalid topic name ${shown}; expected ${topicNameExpected}`);
   }
-  if (!isInternal && name.startsWith(internalPrefix)) {
+  if (!isInternal && isReservedTopicName(name)) {
     return rejected(
       'INVALID_TOPIC',
-      `invalid topic name "${name}": the prefix ${internalPrefix} is reserved for internal topics`,
+      `invalid topic name "${name}": it is reserved for an internal topic`,
     );
   }
   const other = topicByNormalizedName(image, name);

@@ -460,7 +460,7 @@ export interface OffsetAnswer {
   readonly partition: PartitionNumber;
   /** Absent if no record matches the timestamp. */
   readonly position?: Position | undefined;
-  /** The maximum timestamp of the matching batch, not that of the record at `position`. */
+  /** The timestamp of the record at `position`, in a lookup by timestamp. */
   readonly timestamp?: number | undefined;
   /** If thousands of partitions fail in one call, the later failures carry only their code. */
   readonly failure?: Failure | undefined;

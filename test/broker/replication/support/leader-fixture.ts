@@ -37,7 +37,6 @@ export async function startLeader(
     const span = { at: 0, end: bytes.length };
     const header = checkProducedBatch(bytes, span, {
       maxBatchBytes: 2 ** 22,
-      nowMs: clock.wall(),
     });
     if (header.kind === 'error') throw new Error(header.reason);
     const options = { acks: 'leader', deadlineMs: 60_000, expectedOffset: undefined } as const;

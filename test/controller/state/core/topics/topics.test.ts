@@ -41,7 +41,7 @@ describe('creating a topic', () => {
     ['INVALID_TOPIC', '"a\\u0000"', { name: 'a\0' }],
     ['INVALID_TOPIC', '"%2e"', { name: '%2e' }],
     ['INVALID_TOPIC', 'é', { name: 'é' }],
-    ['INVALID_TOPIC', 'reserved for internal topics', { name: '__offsets' }],
+    ['INVALID_TOPIC', 'reserved for an internal topic', { name: '__consumer_offsets' }],
     ['INVALID_TOPIC', 'collides with "a.b"', { name: 'a_b' }],
     ['TOPIC_EXISTS', '"a.b" already exists', { name: 'a.b' }],
     ['INVALID_PARTITIONS', 'partition count 0; expected 1 to 10000', { partitions: 0 }],

@@ -1,0 +1,178 @@
+/** Routing for clients that poll for metadata instead of subscribing to it, as Kafka's do. */
+
+import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
+import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { AdminApi } from '../admin/admin-api.ts';
+import type { PartitionRead } from '../fetch/partition-reader.ts';
+import {
+  type HostedPartitions,
+  lookUpTopic,
+  noTopicId,
+  type TopicRef,
+} from '../hosted-partitions.ts';
+import { waitForLatestMetadata } from '../metadata-source.ts';
+import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import type { MetadataApiOptions } from './metadata-api.ts';
+
+interface RoutingApiOptions extends MetadataApiOptions {
+  readonly nodeId: NodeId;
+  readonly partitions: HostedPartitions;
+  readonly admin: AdminApi;
+  readonly autoCreateTopics?: boolean;
+}
+
+export interface LiveCluster {
+  readonly clusterId: string | undefined;
+  /** The broker that serves the request. */
+  readonly nodeId: NodeId;
+  /** The brokers that are not fenced. */
+  readonly brokers: readonly BrokerImage[];
+}
+
+export type TopicLookup =
+  | { readonly topic: TopicImage }
+  | { readonly ref: TopicRef; readonly failure: Failure };
+
+/** How long a lookup of a missing topic may wait for the controllers. */
+const controllerWaitMs = 2000;
+/** Per request. The client's next request creates more. */
+const maxAutoCreatedTopics = 100;
+
+export class RoutingApi {
+  readonly #options: RoutingApiOptions;
+
+  constructor(options: RoutingApiOptions) {
+    this.#options = options;
+  }
+
+  /** Needs no permission, because every client must find the brokers. */
+  cluster(): LiveCluster {
+    const {
+      metadata: { image },
+      nodeId,
+    } = this.#options;
+    const brokers = [...image.brokers.values()].filter(({ state }) => state !== 'fenced');
+    return { clusterId: image.clusterId, nodeId, brokers };
+  }
+
+  /** The topics that the client may describe. */
+  listTopics(context: RequestContext): TopicImage[] {
+    const { metadata, admission } = this.#options;
+    return [...metadata.image.topics.values()].filter(({ name }) =>
+      admission.allows(context, 'describe', { kind: 'topic', name }),
+    );
+  }
+
+  /**
+   * Resolves to one result per topic, in order. Before it reports one as missing, the broker catches up
+   * with the controllers, so a topic that was just created through another broker is found.
+   */
+  async findTopics(
+    context: RequestContext,
+    refs: readonly TopicRef[],
+    wantsCreation: boolean,
+  ): Promise<TopicLookup[]> {
+    const { clock, autoCreateTopics } = this.#options;
+    const lookups = refs.map((ref) => this.#lookUp(context, ref));
+    if (!lookups.some(isMissing)) return lookups;
+
+    const wait = { ...context, deadlineMs: clock.now() + controllerWaitMs };
+    const names =
+      wantsCreation && autoCreateTopics
+        ? lookups.filter(isMissing).map(({ ref }) => ref.topic)
+        : [];
+    const failures = await this.#create(
+      wait,
+      names.filter((name) => name !== '' && !isReservedTopicName(name)),
+    );
+    const isConfirmed = await waitForLatestMetadata(this.#options, wait).then(
+      () => true,
+      () => false,
+    );
+    return lookups.map((first) => {
+      const lookup = isMissing(first) ? this.#lookUp(context, first.ref) : first;
+      if (!isMissing(lookup)) return lookup;
+      // Clients drop their state for a deleted topic, so a broker that is in doubt asks for a retry.
+      const failure = isConfirmed ? lookup.failure : createFailure('LEADER_NOT_AVAILABLE');
+      return { ref: lookup.ref, failure: failures.get(lookup.ref.topic) ?? failure };
+    });
+  }
+
+  /** Whether the topic holds a coordinator's state. */
+  isInternal(ref: TopicRef): boolean {
+    return lookUpTopic(this.#options.metadata.image, ref)?.isInternal === true;
+  }
+
+  /**
+   * On a leader outside `rack`: an in-sync follower in that rack that can serve the read (KIP-392).
+   * The leader keeps a read that is out of range, because only it can say so with certainty.
+   */
+  nearbyFollower(read: PartitionRead, rack: string): NodeId | undefined {
+    const {
+      metadata: { image },
+      partitions,
+      nodeId,
+    } = this.#options;
+    if (image.brokers.get(nodeId)?.rack === rack) return undefined;
+    const topic = lookUpTopic(image, read);
+    const replica = topic && partitions.replica(topic.topicId, read.partition);
+    if (
+      !replica?.isLeader ||
+      read.offset < replica.logStartOffset ||
+      read.offset > replica.highWatermark
+    )
+      return undefined;
+    const logStarts = replica.electableLogStarts();
+    return topic?.partitions.get(read.partition)?.isr.find((node) => {
+      const broker = image.brokers.get(node);
+      return (
+        broker?.rack === rack &&
+        broker.state === 'active' &&
+        (logStarts.get(node) ?? 0) <= read.offset
+      );
+    });
+  }
+
+  #lookUp(context: RequestContext, ref: TopicRef): TopicLookup {
+    const { metadata, admission } = this.#options;
+    const topic = lookUpTopic(metadata.image, ref);
+    if (topic === undefined && ref.topicId !== noTopicId)
+      return { ref, failure: createFailure('UNKNOWN_TOPIC') };
+    const name = topic?.name ?? ref.topic;
+    const denial = admission.denial(context, 'describe', { kind: 'topic', name });
+    if (denial !== undefined) return { ref, failure: denial };
+    if (topic !== undefined) return { topic };
+    return { ref, failure: createFailure(isTopicName(name) ? 'UNKNOWN_TOPIC' : 'INVALID_TOPIC') };
+  }
+
+  /** Creates topics with the client's permissions. Returns the failures by name. */
+  async #create(context: RequestContext, names: readonly string[]): Promise<Map<string, Failure>> {
+    const defaults = {
+      requestId: '',
+      partitions: 1,
+      replicationFactor: 0,
+      config: new Map<string, string>(),
+      assignment: [],
+      validateOnly: false,
+    };
+    const failures = new Map<string, Failure>();
+    await Promise.all(
+      names.slice(0, maxAutoCreatedTopics).map(async (name) => {
+        try {
+          await this.#options.admin.change(context, 'createTopic', { ...defaults, name });
+        } catch (caught) {
+          const failure = errorToFailure(caught);
+          if (failure.code !== 'TOPIC_EXISTS') failures.set(name, failure);
+        }
+      }),
+    );
+    return failures;
+  }
+}
+
+function isMissing(
+  lookup: TopicLookup,
+): lookup is { ref: TopicRef; failure: Failure & { code: 'UNKNOWN_TOPIC' } } {
+  return 'failure' in lookup && lookup.failure.code === 'UNKNOWN_TOPIC';
+}

@@ -1,0 +1,59 @@
+/**
+ * Decides whether a produced batch may enter the log.
+ *
+ * The topic's size limit, the clock and the installed codecs may all have changed since a retried
+ * batch was first written. They therefore reject only a batch that is certainly new (rule 6.9).
+ */
+
+import { limits } from '../../../proto/model/limits.ts';
+import type { BatchError } from '../../../proto/records/batch-error.ts';
+import { type BatchHeader, stampTimestamp } from '../../../proto/records/batch-header.ts';
+import { checkMaxTimestamp, checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import type { Partition } from '../../replication/partition.ts';
+import type { HostedPartition } from '../hosted-partitions.ts';
+import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
+import { isAlreadyWritten } from './append-gate.ts';
+
+/** Checks the size, header and checksum, which needs no decompression. */
+export function validateHeader(
+  batch: Buffer,
+  { topic, replica }: HostedPartition,
+): BatchHeader | BatchError {
+  const span = { at: 0, end: batch.length };
+  const strict = checkProducedBatch(batch, span, topic);
+  if (strict.kind === 'batch') return strict;
+  const lenient = checkProducedBatch(batch, span, limits);
+  return lenient.kind === 'batch' && !isCertainlyNew(replica, lenient) ? lenient : strict;
+}
+
+/**
+ * Accepts or rejects inspected records, and returns the header to append. Retention and timestamp
+ * lookups rely on its max timestamp, which some Kafka clients get wrong, so that is corrected.
+ */
+export function acceptRecords(
+  { bytes, header }: InspectionJob,
+  inspection: Inspection,
+  { topic, replica }: HostedPartition,
+  nowMs: number,
+): BatchHeader | UnreadableBatch {
+  if (inspection.kind === 'error') {
+    if (isAlreadyWritten(replica.log.checkSequence(header))) return header;
+    // The checksum matched, so the producer built the batch this way and a retry cannot help.
+    return inspection.code === 'CORRUPT_BATCH'
+      ? { ...inspection, code: 'INVALID_RECORD' }
+      : inspection;
+  }
+  if (topic.usesLogAppendTime) return stampTimestamp(bytes, header, Math.floor(nowMs), true);
+  const { maxTimestamp } = inspection;
+  const error = checkMaxTimestamp(maxTimestamp, nowMs);
+  if (error !== undefined && isCertainlyNew(replica, header)) return error;
+  return maxTimestamp === header.maxTimestamp
+    ? header
+    : stampTimestamp(bytes, header, maxTimestamp, false);
+}
+
+/** Only a leader with loaded producer state can tell. Any other replica rejects the append itself. */
+function isCertainlyNew(replica: Partition, header: BatchHeader): boolean {
+  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
+  return verdict !== undefined && !isAlreadyWritten(verdict);
+}

@@ -1,0 +1,138 @@
+/** Translates Fetch. There are no fetch sessions: session ID 0 makes clients send full requests. */
+
+import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
+import { fetchApi } from '../../../proto/kafka/messages/records.ts';
+import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import { maxFetchWaitMs } from '../../api/fetch/delayed-fetch.ts';
+import {
+  type PartitionData,
+  type PartitionRead,
+  partitionOverheadBytes,
+} from '../../api/fetch/partition-reader.ts';
+import { noTopicId } from '../../api/hosted-partitions.ts';
+import { RoutingApi } from '../../api/metadata/routing-api.ts';
+import { fetchWithoutEmptyBatches } from './empty-batches.ts';
+import { fetchError } from './errors.ts';
+import {
+  LeaderHints,
+  lookupError,
+  resultReader,
+  toKnownEpoch,
+  toPartitionRef,
+  toTopicRef,
+} from './partitions.ts';
+import { type KafkaContext, KafkaRouter } from './router.ts';
+
+type Request = RequestOf<typeof fetchApi>;
+type Response = ResponseOf<typeof fetchApi>;
+type PartitionResponse = ElementOf<ElementOf<Response['responses']>['partitions']>;
+
+interface PlannedRead extends PartitionRead {
+  /** The follower that the client should read from instead. */
+  readonly redirectTo?: NodeId | undefined;
+  /** Internal topics are listed, but their records are not in the formats that Kafka's tools parse. */
+  readonly isInternal?: boolean;
+}
+
+/** Clients ask for 50 MiB by default, which a few slow readers could use to fill the node's budget. */
+const maxFetchBytes = 8 * 1024 * 1024;
+const diskTimeoutMs = 30_000;
+
+export function registerFetch(router: KafkaRouter, api: BrokerApi): void {
+  router.register(fetchApi, {
+    handle: (context, request) => fetch(api, context, request),
+    timeoutMs: (request) => waitMs(request) + diskTimeoutMs,
+    fail: (error, { topics }) => ({
+      responses: topics.map(({ topic, topicId, partitions }) => ({
+        topic,
+        topicId,
+        partitions: partitions.map(({ partition }) =>
+          failedPartition(partition, fetchError(error).errorCode),
+        ),
+      })),
+    }),
+  });
+}
+
+function waitMs({ minBytes, maxWaitMs }: Request): number {
+  return minBytes > 0 ? Math.min(Math.max(0, maxWaitMs), maxFetchWaitMs) : 0;
+}
+
+async function fetch(api: BrokerApi, context: KafkaContext, request: Request): Promise<Response> {
+  if (request.sessionEpoch > 0) return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND };
+  const reads = planReads(api.routing, request);
+  const maxBytes = Math.min(Math.max(1, request.maxBytes), maxFetchBytes);
+  const results = await fetchWithoutEmptyBatches(api.fetch, context, {
+    partitions: reads,
+    // Only a client with a rack is ever sent to a follower. Any other has missed a leader change.
+    level: request.rackId === '' ? 'leader' : 'any',
+    onDenied: 'fail-partition',
+    maxWaitMs: reads.some(({ redirectTo }) => redirectTo !== undefined) ? 0 : waitMs(request),
+    minBytes: request.minBytes,
+    maxBytes,
+    maxResponseBytes: Math.max(1, request.maxBytes) + reads.length * partitionOverheadBytes,
+  });
+  const nextRead = resultReader(reads);
+  const nextResult = resultReader(results);
+  const hints = new LeaderHints(api.routing);
+  const responses = request.topics.map(({ topic, topicId, partitions }) => ({
+    topic,
+    topicId,
+    partitions: partitions.map(() => partitionResponse(nextRead(), nextResult(), hints)),
+  }));
+  return { responses, nodeEndpoints: hints.endpoints() };
+}
+
+function planReads(routing: RoutingApi, { topics, rackId }: Request): PlannedRead[] {
+  return topics.flatMap(({ topic, topicId, partitions }) => {
+    const ref = toTopicRef(topic, topicId);
+    const isInternal = routing.isInternal(ref);
+    return partitions.map(
+      ({ partition, fetchOffset, currentLeaderEpoch, partitionMaxBytes }): PlannedRead => {
+        const read = {
+          ...toPartitionRef(ref, partition),
+          // A negative offset is below the log start, and fails as out of range.
+          offset: fetchOffset as Offset,
+          leaderEpoch: toKnownEpoch(currentLeaderEpoch),
+          maxBytes: Math.max(1, partitionMaxBytes),
+        };
+        const redirectTo = rackId === '' ? undefined : routing.nearbyFollower(read, rackId);
+        if (redirectTo === undefined && !isInternal) return read;
+        // An empty range is authorized and reports the partition's offsets, but reads nothing.
+        return { ...read, endOffset: read.offset, redirectTo, isInternal };
+      },
+    );
+  });
+}
+
+function partitionResponse(
+  read: PlannedRead,
+  data: PartitionData,
+  hints: LeaderHints,
+): PartitionResponse {
+  const { partition, failure, highWatermark, logStartOffset } = data;
+  if (read.isInternal) return failedPartition(partition, kafkaErrors.TOPIC_AUTHORIZATION_FAILED);
+  // Clients discard records that come with an error. The next fetch will report it.
+  if (failure !== undefined && data.batchBytes === 0) {
+    const { errorCode } = lookupError(fetchError, failure, read.topicId !== noTopicId);
+    return {
+      ...failedPartition(partition, errorCode),
+      currentLeader: hints.add(errorCode, failure),
+    };
+  }
+  return {
+    partitionIndex: partition,
+    highWatermark,
+    lastStableOffset: highWatermark,
+    logStartOffset,
+    preferredReadReplica: read.redirectTo,
+    records: data.batches,
+  };
+}
+
+function failedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
+  return { partitionIndex, errorCode, highWatermark: -1 };
+}

@@ -1,0 +1,112 @@
+/** Translates ListOffsets and OffsetForLeaderEpoch. */
+
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../proto/kafka/messages/records.ts';
+import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { leaderEpoch } from '../../../proto/model/offset.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import type { OffsetQuery, OffsetResult } from '../../api/fetch/offsets-api.ts';
+import { errorToFailure } from '../../api/request.ts';
+import { fetchError } from './errors.ts';
+import { resultReader, toKnownEpoch, toPartitionRef, toTopicRef } from './partitions.ts';
+import { KafkaRouter } from './router.ts';
+
+type ListRequest = RequestOf<typeof listOffsetsApi>;
+type EpochRequest = RequestOf<typeof offsetForLeaderEpochApi>;
+type NextResult = () => Pick<OffsetResult, 'failure' | 'position' | 'timestamp'>;
+
+/** The meanings of negative timestamps. -4 asks for the earliest offset on the local disk. */
+const specialTargets = new Map<number, OffsetQuery['target']>([
+  [-1, 'latest'],
+  [-2, 'earliest'],
+  [-3, 'max-timestamp'],
+  [-4, 'earliest'],
+]);
+/** The other negative timestamps ask about remote storage. No record matches this one. */
+const noRecord = Number.MAX_SAFE_INTEGER;
+/** The replica ID with which Kafka's tools ask a follower for its offsets. */
+const debuggingReplicaId = -2;
+
+export function registerLogOffsets(router: KafkaRouter, { offsets }: BrokerApi): void {
+  router.register(listOffsetsApi, {
+    async handle(context, request) {
+      const level = request.replicaId === debuggingReplicaId ? 'any' : 'leader';
+      return listResponse(
+        request,
+        resultReader(await offsets.list(context, listQueries(request), level)),
+      );
+    },
+    fail: (error, request) => listResponse(request, alwaysFailing(error)),
+  });
+  router.register(offsetForLeaderEpochApi, {
+    handle: async (context, request) =>
+      epochResponse(
+        request,
+        resultReader(await offsets.list(context, epochQueries(request), 'leader')),
+      ),
+    fail: (error, request) => epochResponse(request, alwaysFailing(error)),
+  });
+}
+
+function alwaysFailing(error: HighwaterError): NextResult {
+  const failure = errorToFailure(error);
+  return () => ({ failure });
+}
+
+function listQueries({ topics }: ListRequest): OffsetQuery[] {
+  return topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => ({
+      ...toPartitionRef(toTopicRef(name), partitionIndex),
+      leaderEpoch: toKnownEpoch(currentLeaderEpoch),
+      target: timestamp >= 0 ? timestamp : (specialTargets.get(timestamp) ?? noRecord),
+    })),
+  );
+}
+
+function listResponse(
+  { topics }: ListRequest,
+  nextResult: NextResult,
+): ResponseOf<typeof listOffsetsApi> {
+  return {
+    topics: topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex }) => {
+        const { failure, position, timestamp } = nextResult();
+        if (failure !== undefined) return { partitionIndex, ...fetchError(failure) };
+        return {
+          partitionIndex,
+          timestamp,
+          offset: position?.offset,
+          leaderEpoch: position?.leaderEpoch || -1,
+        };
+      }),
+    })),
+  };
+}
+
+function epochQueries({ topics }: EpochRequest): OffsetQuery[] {
+  return topics.flatMap(({ topic, partitions }) =>
+    partitions.map((query) => ({
+      ...toPartitionRef(toTopicRef(topic), query.partition),
+      leaderEpoch: toKnownEpoch(query.currentLeaderEpoch),
+      target: { endOfEpoch: leaderEpoch(Math.max(0, query.leaderEpoch)) },
+    })),
+  );
+}
+
+function epochResponse(
+  { topics }: EpochRequest,
+  nextResult: NextResult,
+): ResponseOf<typeof offsetForLeaderEpochApi> {
+  return {
+    topics: topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map(({ partition, leaderEpoch: asked }) => {
+        const { failure, position } = nextResult();
+        if (failure !== undefined) return { partition, ...fetchError(failure) };
+        if (position === undefined || asked < 0) return { partition };
+        return { partition, leaderEpoch: position.leaderEpoch, endOffset: position.offset };
+      }),
+    })),
+  };
+}

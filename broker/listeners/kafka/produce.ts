@@ -1,0 +1,194 @@
+/** Translates Produce and InitProducerId. */
+
+import { initProducerIdApi, produceApi } from '../../../proto/kafka/messages/records.ts';
+import {
+  type ElementOf,
+  type RequestOf,
+  type ResponseOf,
+  zeroUuid,
+} from '../../../proto/kafka/schema.ts';
+import type { Acks } from '../../../proto/model/acks.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import { RoutingApi } from '../../api/metadata/routing-api.ts';
+import type {
+  PartitionWrite,
+  ProduceResponse,
+  WriteResult,
+} from '../../api/produce/produce-request.ts';
+import {
+  clusterError,
+  type KafkaError,
+  kafkaError,
+  produceError,
+  transactionError,
+} from './errors.ts';
+import {
+  LeaderHints,
+  lookupError,
+  resultReader,
+  toPartitionRef,
+  toTopicRef,
+} from './partitions.ts';
+import { type KafkaContext, type KafkaPeer, KafkaRouter } from './router.ts';
+
+type Request = RequestOf<typeof produceApi>;
+type Response = ResponseOf<typeof produceApi>;
+type PartitionResponse = ElementOf<ElementOf<Response['responses']>['partitionResponses']>;
+
+/** What the response needs of a requested topic. A pending write must not retain the request itself. */
+interface TopicOutline {
+  readonly name: string;
+  readonly topicId: string;
+  readonly partitionCount: number;
+}
+
+const ackLevels = new Map<number, Acks>([
+  [0, 'none'],
+  [1, 'leader'],
+  [-1, 'all'],
+]);
+/** Kafka applies the timeout only to acks=-1, so other clients may send any value. */
+const leaderAckTimeoutMs = 30_000;
+
+export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
+  router.register(produceApi, {
+    isPipelined: true,
+    handle: (context, request) => produce(api, context, request),
+    fail: (error, request, { peer }) => refuse(request, peer, produceError(error)),
+  });
+  router.register(initProducerIdApi, {
+    async handle(context, { transactionalId }) {
+      if (transactionalId !== null)
+        throw new HighwaterError('INVALID_REQUEST', 'transactions are not supported');
+      // As in Kafka, an idempotent producer always gets a new ID, even if it names its current one.
+      return api.produce.initProducer(context);
+    },
+    fail(error, { transactionalId }) {
+      const isClusterDenial = transactionalId === null && error.code === 'PERMISSION_DENIED';
+      return {
+        ...(isClusterDenial ? clusterError(error) : transactionError(error)),
+        producerEpoch: -1,
+      };
+    },
+  });
+}
+
+function produce(
+  api: BrokerApi,
+  context: KafkaContext,
+  request: Request,
+): Response | undefined | Promise<Response | undefined> {
+  const { peer } = context;
+  const acks = ackLevels.get(request.acks);
+  if (context.version < 3)
+    return refuse(
+      request,
+      peer,
+      kafkaError('UNSUPPORTED_VERSION', 'Produce requires version 3 (Kafka 0.11) or later'),
+    );
+  if (acks === undefined)
+    return refuse(
+      request,
+      peer,
+      kafkaError('INVALID_REQUIRED_ACKS', `invalid acks ${request.acks}; expected 0, 1 or -1`),
+    );
+
+  const partitions: (PartitionWrite & { data: Buffer })[] = [];
+  const outline: TopicOutline[] = [];
+  for (const { name, topicId, partitionData } of request.topicData) {
+    const topic = toTopicRef(name, topicId);
+    outline.push({ name, topicId, partitionCount: partitionData.length });
+    for (const { index, records } of partitionData)
+      partitions.push({ ...toPartitionRef(topic, index), data: records });
+  }
+  const pending = api.produce.produce(context, {
+    requestId: 0,
+    acks,
+    usesTopicAcks: acks === 'leader',
+    timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
+    partitions,
+    payload: spanOfBatches(partitions),
+  });
+  return acks === 'none' ? closeOnFailure(pending, peer) : respond(pending, outline, api.routing);
+}
+
+/** The part of the request frame from its first batch to its last. */
+function spanOfBatches(writes: readonly { readonly data: Buffer }[]): Buffer {
+  const first = writes.find(({ data }) => data.length > 0)?.data;
+  const last = writes.findLast(({ data }) => data.length > 0)?.data;
+  if (first === undefined || last === undefined) return Buffer.alloc(0);
+  return first === last
+    ? first
+    : Buffer.from(first.buffer, first.byteOffset, last.byteOffset + last.length - first.byteOffset);
+}
+
+/** With acks=0 there is no response. Only a closed connection makes the client refresh its metadata. */
+async function closeOnFailure(
+  pending: Promise<ProduceResponse>,
+  peer: KafkaPeer,
+): Promise<undefined> {
+  const failure = (await pending).partitions.find(
+    (result) => result.failure !== undefined,
+  )?.failure;
+  if (failure !== undefined) peer.close(`a write with acks=0 failed: ${failure.message}`);
+}
+
+async function respond(
+  pending: Promise<ProduceResponse>,
+  outline: readonly TopicOutline[],
+  routing: RoutingApi,
+): Promise<Response> {
+  const nextResult = resultReader((await pending).partitions);
+  const hints = new LeaderHints(routing);
+  const responses = outline.map(({ name, topicId, partitionCount }) => ({
+    name,
+    topicId,
+    partitionResponses: Array.from({ length: partitionCount }, () =>
+      partitionResponse(nextResult(), topicId !== zeroUuid, hints),
+    ),
+  }));
+  return { responses, nodeEndpoints: hints.endpoints() };
+}
+
+function partitionResponse(
+  result: WriteResult,
+  isById: boolean,
+  hints: LeaderHints,
+): PartitionResponse {
+  const index = result.partition;
+  if (result.failure === undefined) {
+    const { receipt, logAppendTime, logStartOffset } = result;
+    return {
+      index,
+      baseOffset: receipt.baseOffset,
+      logAppendTimeMs: logAppendTime,
+      logStartOffset,
+    };
+  }
+  const error = lookupError(produceError, result.failure, isById);
+  return {
+    index,
+    ...error,
+    baseOffset: -1,
+    currentLeader: hints.add(error.errorCode, result.failure),
+  };
+}
+
+function refuse(
+  { acks, topicData }: Request,
+  peer: KafkaPeer,
+  error: KafkaError,
+): Response | undefined {
+  if (acks === 0) {
+    peer.close(`a write with acks=0 failed: ${error.errorMessage}`);
+    return undefined;
+  }
+  return {
+    responses: topicData.map(({ name, topicId, partitionData }) => ({
+      name,
+      topicId,
+      partitionResponses: partitionData.map(({ index }) => ({ index, ...error, baseOffset: -1 })),
+    })),
+  };
+}
