@@ -52,6 +52,14 @@ interface Change<Request, Result = unknown> {
   result: Result;
 }
 
+export interface SettingChanges {
+  readonly set: ReadonlyMap<string, string>;
+  readonly reset: readonly string[];
+  readonly resetOthers?: boolean | undefined;
+  readonly lists?: Readonly<Record<'append' | 'subtract', ReadonlyMap<string, string>>> | undefined;
+  readonly validateOnly?: boolean | undefined;
+}
+
 /** The fields are documented on the messages of the same names in `admin.proto`. */
 interface AdminChanges {
   createTopic: Change<
@@ -65,9 +73,17 @@ interface AdminChanges {
     },
     { topicId: TopicId }
   >;
-  deleteTopic: Change<{ name: string }>;
-  alterTopic: Change<{ name: string; set: ReadonlyMap<string, string>; reset: readonly string[] }>;
-  addPartitions: Change<{ name: string; partitions: number }>;
+  deleteTopic: Change<{ name: string; topicId?: TopicId | undefined }>;
+  alterTopic: Change<SettingChanges & { name: string }>;
+  addPartitions: Change<{
+    name: string;
+    partitions: number;
+    assignment?:
+      | { readonly partitions: readonly { readonly replicas: readonly NodeId[] }[] }
+      | undefined;
+    validateOnly?: boolean | undefined;
+  }>;
+  alterBroker: Change<SettingChanges & { nodeId?: NodeId | undefined }>;
   drainBroker: Change<{ nodeId: NodeId; undo: boolean }, { leadersLeft: number }>;
   removeBroker: Change<{ nodeId: NodeId }, { replicasLeft: number }>;
   electLeader: Change<
@@ -89,6 +105,7 @@ interface AdminChanges {
   }>;
   changeVoter: Change<{ nodeId: NodeId; remove: boolean; address: string }>;
   transferController: Change<{ nodeId: NodeId }, { nodeId: NodeId }>;
+  previewFeatures: AdminChanges['finaliseFeatures'];
   finaliseFeatures: Change<{ level: number }, { level: number; hindrance?: string | undefined }>;
 }
 

@@ -162,7 +162,7 @@ function explainMissing(
 }
 
 /** Truncates first: a hostile name can fill a whole message, and escaping can grow it sixfold. */
-function quoteName(name: string): string {
+export function quoteName(name: string): string {
   const shown = name.slice(0, limits.maxTopicNameBytes);
   return `${JSON.stringify(shown)}${shown.length < name.length ? '…' : ''}`;
 }

@@ -101,6 +101,7 @@ export class BrokerRole {
       addressOf: (node) => this.metadata.peerAddressOf(node),
       reassignments: reassignmentPolicy(options.reassignmentBytesPerSecond, () => this.image),
     });
+    this.metadata.watch(() => streams.updateThrottle(this.image, nodeId));
     this.#runtime = new ReplicaRuntime({
       clock,
       logger,

@@ -4,7 +4,7 @@
  * a local replica follows that leader.
  */
 
-import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { Backoff, type BackoffPolicy } from '../../proto/runtime/backoff.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -14,6 +14,7 @@ import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { OpenStream, Report, RespondToOpen } from './core/effects.ts';
 import { ReplicaReceiver } from './follower/replica-receiver.ts';
 import { FollowerFeed } from './leader/follower-feed.ts';
+import { isReplicaThrottled, throttledRate } from './leader/throttle.ts';
 import type { Replica, ReplicaLookup } from './replica.ts';
 
 export interface ReplicationStreamsOptions {
@@ -34,7 +35,6 @@ export interface ReplicationStreamsOptions {
 interface ReassignmentPolicy {
   /** The limit across all reassignments that this broker serves; 0 means unlimited. */
   readonly bytesPerSecond: number;
-  /** True for a replica being added, until it joins the ISR and writes start to wait for it. */
   isThrottled(topicId: TopicId, partition: PartitionNumber, follower: NodeId): boolean;
 }
 
@@ -46,8 +46,13 @@ export function reassignmentPolicy(
   return {
     bytesPerSecond,
     isThrottled: (topicId, partition, follower) => {
-      const state = partitionOf(image(), topicId, partition);
-      return state?.adding.includes(follower) === true && !state.isr.includes(follower);
+      const topic = image().topics.get(topicId);
+      const state = topic?.partitions.get(partition);
+      return (
+        topic !== undefined &&
+        state !== undefined &&
+        isReplicaThrottled({ topic, partition: state }, follower)
+      );
     },
   };
 }
@@ -91,6 +96,13 @@ export class ReplicationStreams {
       this.#feeds.set(peer.nodeId, (this.#feeds.get(peer.nodeId) ?? new Set()).add(feed));
       return feed.handlers;
     });
+  }
+
+  /** Applies the rate limits that operators have set for broker `self` and its followers. */
+  updateThrottle(image: MetadataImage, self: NodeId): void {
+    this.#throttle.setRate(
+      throttledRate(image, self, this.#options.reassignments.bytesPerSecond || Infinity),
+    );
   }
 
   respondToOpen(replica: Replica, effect: RespondToOpen): void {

@@ -7,9 +7,11 @@ import type { LinkEndpoint, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { decideIntent } from '../state/core/brokers/intents.ts';
 import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
+import { decided } from '../state/core/decision.ts';
 import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
 import { decideElectLeader } from '../state/core/elections/operator-election.ts';
 import { decideReassignment } from '../state/core/reassignment.ts';
+import { decideAlterBroker } from '../state/core/settings.ts';
 import {
   decideAddPartitions,
   decideAlterTopic,
@@ -51,7 +53,7 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
     ),
     adminHandler(
       adminService.deleteTopic,
-      (image, request) => decideDeleteTopic(image, request.name),
+      (image, request) => decideDeleteTopic(image, request.name, request.topicId),
       emptyResponse,
     ),
     adminHandler(
@@ -64,7 +66,11 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
       (image, request) =>
         decideAddPartitions(
           image,
-          { name: request.name, total: request.partitions },
+          {
+            name: request.name,
+            total: request.partitions,
+            assignment: request.assignment?.partitions.map((list) => list.replicas),
+          },
           randomFraction(),
           full,
         ),
@@ -80,6 +86,7 @@ function clusterHandlers({
 }: AdminHandlersOptions): (readonly [string, AdminHandler])[] {
   const { avoided } = elections;
   return [
+    adminHandler(adminService.alterBroker, decideAlterBroker, emptyResponse),
     adminHandler(
       adminService.drainBroker,
       (image, request) =>
@@ -111,6 +118,15 @@ function clusterHandlers({
     adminHandler(
       adminService.finaliseFeatures,
       (image, request) => decideFeatureLevel(image, request.level, voterLevels()),
+      (response) => response,
+    ),
+    // A method of its own, because an older controller would ignore `validate_only` and finalize.
+    adminHandler(
+      adminService.previewFeatures,
+      (image, request) => {
+        const outcome = decideFeatureLevel(image, request.level, voterLevels());
+        return outcome.kind === 'rejected' ? outcome : decided(outcome.response);
+      },
       (response) => response,
     ),
   ];

@@ -46,7 +46,7 @@ export type AdminHandlers = ReadonlyMap<string, AdminHandler>;
 
 /** Builds an {@link AdminHandlers} entry. `toResponse` supplies every field but the revision. */
 export function adminHandler<
-  Request extends { readonly requestId: string },
+  Request extends { readonly requestId: string; readonly validateOnly?: boolean | undefined },
   Response extends { readonly revision: Revision },
   Decided,
 >(
@@ -64,6 +64,7 @@ export function adminHandler<
     const outcome = decide(image, request);
     if (outcome.kind === 'rejected') return outcome;
     const encoded = encode(outcome.response);
+    if (request.validateOnly === true) return decided({ bytes: encoded, revision: undefined });
     return withRequestRecord(
       { ...outcome, response: { bytes: encoded, revision: undefined } },
       request.requestId,

@@ -28,7 +28,7 @@ export function raftTiming(
     maxAppendBytes: MiB,
     maxInFlightBytes: 4 * MiB,
     chunkBytes,
-    maxSnapshotBytes: 256 * MiB,
+    maxSnapshotBytes: 512 * MiB,
     trailingBytes,
   };
 }

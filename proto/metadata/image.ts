@@ -9,10 +9,11 @@ import type {
   RequestDone,
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
-import type { PartitionNumber } from '../model/ids.ts';
+import { allBrokers } from '../model/broker-settings.ts';
 import {
   type ClusterId,
   type NodeId,
+  type PartitionNumber,
   type ProducerId,
   producerId,
   type TopicId,
@@ -31,6 +32,8 @@ export interface MetadataImage {
   readonly featureLevel: number;
   readonly voters: readonly Voter[];
   readonly brokers: PersistentMap<NodeId, BrokerImage>;
+  /** Dynamic broker settings, by node ID or `allBrokers`. */
+  readonly brokerConfigs: PersistentMap<number, ReadonlyMap<string, string>>;
   readonly topics: PersistentMap<TopicId, TopicImage>;
   /** Topic IDs by normalized name. The ID, not the name, identifies a topic (rule B2.12). */
   readonly topicIds: PersistentMap<string, TopicId>;
@@ -102,6 +105,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   featureLevel: 0,
   voters: [],
   brokers: PersistentMap.empty<NodeId, BrokerImage>(),
+  brokerConfigs: PersistentMap.empty<number, ReadonlyMap<string, string>>(),
   topics: PersistentMap.empty<TopicId, TopicImage>(),
   topicIds: PersistentMap.empty<string, TopicId>(),
   hosting: PersistentMap.empty<NodeId, Hosting>(),
@@ -115,6 +119,23 @@ export const emptyImage: MetadataImage = Object.freeze({
     next: 0,
   },
 });
+
+/** A broker's own value of a dynamic setting, or else the value set for all brokers. */
+export function brokerSetting(
+  { brokerConfigs }: MetadataImage,
+  node: NodeId,
+  name: string,
+): string | undefined {
+  return brokerConfigs.get(node)?.get(name) ?? brokerConfigs.get(allBrokers)?.get(name);
+}
+
+export const defaultReplicationFactor = 3;
+
+/** The replication factor of a topic that is created without one. Small clusters get fewer. */
+export function defaultReplicaCount(image: MetadataImage): number {
+  const remaining = image.brokers.values().filter(({ intent }) => intent !== 'remove');
+  return Math.max(1, Math.min(defaultReplicationFactor, remaining.length));
+}
 
 /** Looks up a topic by its exact name. */
 export function topicNamed(image: MetadataImage, name: string): TopicImage | undefined {

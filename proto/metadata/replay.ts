@@ -155,6 +155,8 @@ function replayBody(
       if (intent === 'unspecified') return 'the broker intent must be serve, drain or remove';
       return updateBroker(draft, { nodeId }, (broker) => ({ ...broker, intent }));
     }
+    case 'brokerConfigChanged':
+      return setBrokerConfig(draft, body.value);
     case 'brokerRemoved':
       return removeBroker(draft, body.value.nodeId);
     case 'topicCreated':
@@ -247,6 +249,15 @@ function removeBroker(draft: ImageDraft, nodeId: NodeId): string | undefined {
   if (replicas > 0) return `broker ${nodeId} still holds ${replicas} replicas`;
   if (!draft.brokers.has(nodeId)) return `broker ${nodeId} is not registered`;
   draft.brokers = draft.brokers.delete(nodeId, draft.owner);
+  draft.brokerConfigs = draft.brokerConfigs.delete(nodeId, draft.owner);
+  return undefined;
+}
+
+function setBrokerConfig(
+  draft: ImageDraft,
+  { broker, config }: RecordValue<'brokerConfigChanged'>,
+): undefined {
+  draft.brokerConfigs = draft.brokerConfigs.set(broker, config, draft.owner);
   return undefined;
 }
 

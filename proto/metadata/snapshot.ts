@@ -14,6 +14,8 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   const { clusterId, voters, featureLevel, nextProducerId } = image;
   if (clusterId !== undefined) yield record('clusterFormed', { clusterId, voters, featureLevel });
   for (const broker of image.brokers.values()) yield* brokerRecords(broker);
+  for (const [broker, config] of image.brokerConfigs.entries())
+    yield record('brokerConfigChanged', { broker, config });
   for (const topic of image.topics.values()) yield* topicRecords(topic);
   if (nextProducerId > 0) {
     yield record('producerIdsAllocated', { first: producerId(0), count: nextProducerId });

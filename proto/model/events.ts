@@ -8,6 +8,7 @@ export const eventKinds = [
   'broker-unfenced',
   'broker-stopping',
   'broker-intent-changed',
+  'broker-altered',
   'broker-removed',
   'address-shared',
   'topic-created',

@@ -13,8 +13,10 @@ export const featureLevels = { featureMin: 1, featureMax: 2 } as const;
 /** The level that introduces each feature, and the feature's plural name for error messages. */
 const features = {
   acls: { level: 2, name: 'ACLs, users and quotas' },
+  adminOptions: { level: 2, name: 'the options in this admin request' },
   /** Any link stream kind from `forward` on. A level-1 node closes a link that opens one. */
   brokerCalls: { level: 2, name: 'calls between brokers' },
+  brokerSettings: { level: 2, name: 'dynamic broker settings' },
   kafkaGroups: { level: 2, name: 'Kafka consumer groups' },
   locks: { level: 2, name: 'locks' },
   queues: { level: 2, name: 'queues' },

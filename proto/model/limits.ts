@@ -184,6 +184,8 @@ export const limits = {
    * snapshot is limited too.
    */
   maxClusterPartitions: 120_000,
+  /** Maximum size of a topic's settings per partition, which keeps metadata snapshots bounded. */
+  maxSettingBytesPerPartition: 2048,
   maxClusterReplicas: 400_000,
   /** Partitions that one change may create: it is one entry of the quorum log. */
   maxChangePartitions: 10_000,

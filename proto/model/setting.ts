@@ -12,6 +12,8 @@ export type SettingType =
     }
   | { readonly kind: 'choice'; readonly values: readonly string[] }
   | { readonly kind: 'boolean' }
+  /** Only one value is supported. The setting's description says why. */
+  | { readonly kind: 'fixed'; readonly value: string }
   /** `pattern` must match the whole value; `expected` describes it in error messages. */
   | { readonly kind: 'text'; readonly pattern: RegExp; readonly expected: string };
 
@@ -23,6 +25,34 @@ export interface SettingDefinition {
   /** The value used when the setting is not set, if there is one. */
   readonly default: string | undefined;
   readonly description: string;
+  /** The value is a comma-separated list. */
+  readonly isList?: boolean;
+}
+
+/** Kafka's way to say "unlimited". Settings without an upper limit accept values up to this. */
+export const maxInt64 = '9223372036854775807';
+
+export function listItems(value = ''): string[] {
+  return value
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}
+
+/** Looks up a definition by name, or returns the error for an unknown setting. */
+export function findSetting(
+  definitions: readonly SettingDefinition[],
+  name: string,
+  value: string,
+): SettingDefinition | SettingError {
+  return (
+    definitions.find((setting) => setting.name === name) ??
+    unknownSetting(
+      name,
+      value,
+      definitions.map((setting) => setting.name),
+    )
+  );
 }
 
 /** A setting with its effective value. */
@@ -49,6 +79,8 @@ export function describeSettingType(type: SettingType): string {
       return `one of ${type.values.join(', ')}`;
     case 'boolean':
       return 'true or false';
+    case 'fixed':
+      return type.value;
     case 'text':
       return type.expected;
   }
@@ -60,7 +92,8 @@ export function validateSetting(
   value: string,
 ): SettingError | undefined {
   if (isValid(setting.type, value)) return undefined;
-  return { name: setting.name, value, expected: describeSettingType(setting.type) };
+  const reason = setting.type.kind === 'fixed' ? `. ${setting.description}` : '';
+  return { name: setting.name, value, expected: describeSettingType(setting.type) + reason };
 }
 
 /** Builds the error for an unknown setting name, suggesting similar names. */
@@ -82,14 +115,16 @@ export function formatSettingError(error: SettingError): string {
 function isValid(type: SettingType, value: string): boolean {
   switch (type.kind) {
     case 'integer': {
-      if (!/^-?\d{1,16}$/.test(value)) return false;
-      const number = Number(value);
-      return Number.isSafeInteger(number) && number >= type.min && number <= type.max;
+      if (!/^-?\d{1,19}$/.test(value)) return false;
+      const max = type.max === Number.MAX_SAFE_INTEGER ? BigInt(maxInt64) : type.max;
+      return BigInt(value) >= type.min && BigInt(value) <= max;
     }
     case 'choice':
       return type.values.includes(value);
     case 'boolean':
       return value === 'true' || value === 'false';
+    case 'fixed':
+      return value === type.value;
     case 'text':
       return type.pattern.test(value);
   }

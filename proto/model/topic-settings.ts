@@ -3,11 +3,13 @@
  * and stored as strings; `readTopicSettings` is the only place that parses them.
  */
 import type { FlushMode } from './acks.ts';
+import { kafkaTopicSettings } from './kafka-settings.ts';
 import { limits } from './limits.ts';
 import {
+  findSetting,
+  listItems,
   type SettingDefinition,
   type SettingError,
-  unknownSetting,
   validateSetting,
 } from './setting.ts';
 
@@ -26,6 +28,20 @@ function duration(
     type: { kind: 'integer', min, max: unlimited, unit: 'ms' },
     default: String(value),
     description: description,
+  };
+}
+
+function throttledReplicas(side: 'leader' | 'follower', description: string): SettingDefinition {
+  return {
+    name: `${side}.replication.throttled.replicas`,
+    type: {
+      kind: 'text',
+      pattern: /^(\*|\d{1,9}:\d{1,10}(,\d{1,9}:\d{1,10}){0,9999})?$/,
+      expected: 'a list of PARTITION:BROKER, or *',
+    },
+    isList: true,
+    default: '',
+    description,
   };
 }
 
@@ -109,6 +125,11 @@ export const topicSettings: readonly SettingDefinition[] = [
     default: '5000',
     description: 'A follower that lags for longer than this is removed from the ISR.',
   },
+  throttledReplicas(
+    'follower',
+    'Replicas that are throttled while they catch up from outside the ISR. Those that a reassignment adds always are.',
+  ),
+  throttledReplicas('leader', 'Leaders that throttle all their followers outside the ISR.'),
   {
     name: 'unclean.recovery',
     type: { kind: 'choice', values: ['wait', 'longest'] },
@@ -119,6 +140,7 @@ export const topicSettings: readonly SettingDefinition[] = [
   {
     name: 'cleanup.policy',
     type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
+    isList: true,
     default: 'delete',
     description:
       'Delete old records by retention (delete), keep the latest record of each key (compact), or both.',
@@ -157,6 +179,9 @@ export interface TopicSettings {
   readonly semiSyncOnTimeout: 'fail' | 'degrade';
   readonly kafkaAcksOne: 'leader' | 'semi-sync';
   readonly maxLagTimeMs: number;
+  /** Entries of the form `partition:broker`, or a single `*`. */
+  readonly throttledFollowers: readonly string[];
+  readonly throttledLeaders: readonly string[];
   readonly uncleanRecovery: 'wait' | 'longest';
   /** `cleanup.policy` includes `compact`. */
   readonly compacts: boolean;
@@ -167,15 +192,43 @@ export interface TopicSettings {
   readonly minCompactionLagMs: number;
 }
 
+/** Every setting that a topic may have. */
+export const acceptedTopicSettings = [...topicSettings, ...kafkaTopicSettings];
+
 const byName = new Map(topicSettings.map((setting) => [setting.name, setting]));
-const names = topicSettings.map((setting) => setting.name);
 
 /** Validates one setting in isolation from the others. Returns undefined if it is valid. */
 export function validateTopicSetting(name: string, value: string): SettingError | undefined {
-  const setting = byName.get(name);
-  return setting === undefined
-    ? unknownSetting(name, value, names)
-    : validateSetting(setting, value);
+  const setting = findSetting(acceptedTopicSettings, name, value);
+  return 'expected' in setting ? setting : validateSetting(setting, value);
+}
+
+const levelOneNames = new Set([
+  'cleanup.policy',
+  'delete.retention.ms',
+  'flush',
+  'max.message.bytes',
+  'min.cleanable.dirty.ratio',
+  'min.compaction.lag.ms',
+  'min.insync.replicas',
+  'replica.lag.time.max.ms',
+  'retention.bytes',
+  'retention.ms',
+  'segment.bytes',
+  'segment.ms',
+  'semi.sync.on.timeout',
+  'semi.sync.replicas',
+  'semi.sync.timeout.ms',
+  'unclean.recovery',
+]);
+
+/**
+ * Whether a node at feature level 1 understands a valid setting. It would use the default in place
+ * of any other, and so delete records after a week despite a `retention.ms` of 2^63 - 1.
+ */
+export function isLevelOneSetting(name: string, value: string): boolean {
+  const isLargeNumber = value.length > String(unlimited).length || Number(value) > unlimited;
+  return levelOneNames.has(name) && !isLargeNumber;
 }
 
 /** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
@@ -189,7 +242,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
       validateSetting(setting, configured) === undefined;
     return isValid ? configured : (setting?.default ?? '');
   };
-  const number = (name: string): number => Number(text(name));
+  const number = (name: string): number => Math.min(Number(text(name)), unlimited);
   const limit = (name: string): number | undefined => (number(name) < 0 ? undefined : number(name));
   const semiSync = text('semi.sync.replicas');
   return {
@@ -208,6 +261,8 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     semiSyncOnTimeout: text('semi.sync.on.timeout') === 'degrade' ? 'degrade' : 'fail',
     kafkaAcksOne: text('kafka.acks.one') === 'semi-sync' ? 'semi-sync' : 'leader',
     maxLagTimeMs: number('replica.lag.time.max.ms'),
+    throttledFollowers: listItems(text('follower.replication.throttled.replicas')),
+    throttledLeaders: listItems(text('leader.replication.throttled.replicas')),
     uncleanRecovery: text('unclean.recovery') === 'longest' ? 'longest' : 'wait',
     compacts: text('cleanup.policy').includes('compact'),
     deletes: text('cleanup.policy').includes('delete'),

@@ -8,7 +8,7 @@ import type { Clock, Timer } from './clock.ts';
  */
 export class TokenBucket {
   readonly #clock: Clock;
-  readonly #tokensPerSecond: number;
+  #tokensPerSecond: number;
   readonly #burstMs: number;
   /** The time at which the balance is zero. It lies in the future while the bucket is in debt. */
   #repaidAtMs: number;
@@ -43,6 +43,18 @@ export class TokenBucket {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** Changes the rate. Existing debt is repaid at the new rate, except by pending `take` calls. */
+  setRate(tokensPerSecond: number): void {
+    if (tokensPerSecond === this.#tokensPerSecond) return;
+    const { waitMs } = this;
+    if (waitMs > 0)
+      this.#repaidAtMs = this.#clock.now() + (waitMs * this.#tokensPerSecond) / tokensPerSecond;
+    this.#tokensPerSecond = tokensPerSecond;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#scheduleNextWaiter();
   }
 
   /** Deducts tokens without waiting. */

@@ -1,9 +1,18 @@
-import { topicNamed } from '../../../proto/metadata/image.ts';
+import {
+  defaultReplicaCount,
+  type MetadataImage,
+  type TopicImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
+import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
@@ -15,7 +24,7 @@ import type {
   EventPage,
   VoterLiveness,
 } from '../controller-gateway.ts';
-import { checkNotInternal, type HostedPartitions } from '../hosted-partitions.ts';
+import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
@@ -40,6 +49,7 @@ import {
 } from './log-usage.ts';
 
 export interface AdminApiOptions {
+  readonly nodeId: NodeId;
   readonly admission: Admission;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
@@ -48,6 +58,12 @@ export interface AdminApiOptions {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
+}
+
+export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings'> {
+  /** The dynamic settings of this broker, which take precedence over those `shared` by all. */
+  readonly own: ReadonlyMap<string, string>;
+  readonly shared: ReadonlyMap<string, string>;
 }
 
 type Permission = readonly [Operation, Resource];
@@ -61,13 +77,26 @@ const requiredPermission: {
   deleteTopic: ({ name }) => ['delete', { kind: 'topic', name }],
   alterTopic: ({ name }) => ['alter-configs', { kind: 'topic', name }],
   addPartitions: ({ name }) => ['alter', { kind: 'topic', name }],
+  alterBroker: () => ['alter-configs', { kind: 'cluster' }],
   drainBroker: alterCluster,
   removeBroker: alterCluster,
   electLeader: alterCluster,
   reassignPartition: alterCluster,
   changeVoter: alterCluster,
   transferController: alterCluster,
+  previewFeatures: alterCluster,
   finaliseFeatures: alterCluster,
+};
+
+/** Whether a request has options that a level-1 controller would ignore, and so do something else. */
+const hasLevelTwoOptions: {
+  readonly [Kind in AdminChangeKind]?: (request: AdminChange<Kind>) => boolean;
+} = {
+  deleteTopic: ({ topicId }) => topicId !== undefined,
+  alterTopic: ({ resetOthers, lists, validateOnly }) =>
+    resetOthers === true || lists !== undefined || validateOnly === true,
+  addPartitions: ({ assignment, validateOnly }) =>
+    assignment !== undefined || validateOnly === true,
 };
 
 /**
@@ -97,7 +126,89 @@ export class AdminApi {
     // The controller cannot check this, because brokers create internal topics with the same
     // request.
     if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
+    if (hasLevelTwoOptions[kind]?.(request) === true)
+      requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
     return this.#options.controller.change(kind, request, context);
+  }
+
+  /**
+   * Like `change`, for clients that have no request IDs and cannot wait for a revision themselves.
+   * It resolves once this broker's metadata shows the change.
+   */
+  async apply<Kind extends AdminChangeKind>(
+    context: RequestContext,
+    kind: Kind,
+    request: Omit<AdminChange<Kind>, 'requestId'>,
+  ): Promise<AdminChangeResult<Kind>> {
+    const result = await this.change(context, kind, {
+      ...request,
+      requestId: '',
+    } as AdminChange<Kind>);
+    // The change is committed, so it has succeeded even if the wait times out.
+    await this.waitForImage(context, ({ revision }) => revision >= result.revision);
+    return result;
+  }
+
+  /** Resolves to false if the metadata does not meet the condition before the request's deadline. */
+  waitForImage(
+    context: RequestContext,
+    condition: (image: MetadataImage) => boolean,
+  ): Promise<boolean> {
+    const { metadata, clock } = this.#options;
+    return waitUntil(() => condition(metadata.image), {
+      clock,
+      deadlineMs: responseDeadline(context, clock),
+      signal: context.signal,
+      subscribe: (wake) => metadata.watch(wake),
+    });
+  }
+
+  /** Returns metadata with everything committed before the call, for a cluster-wide operation. */
+  async latestImage(
+    context: RequestContext,
+    operation: 'describe' | 'alter',
+  ): Promise<MetadataImage> {
+    this.#options.admission.authorize(context, operation, { kind: 'cluster' });
+    await waitForLatestMetadata(this.#options, context);
+    return this.#options.metadata.image;
+  }
+
+  /** Deletes a topic and returns its name. A topic that the client may not see counts as unknown. */
+  async deleteTopicById(context: RequestContext, topicId: TopicId): Promise<string> {
+    const { admission } = this.#options;
+    const name = (await this.#findTopic(context, ({ topics }) => topics.get(topicId)))?.name;
+    if (name === undefined || !admission.allows(context, 'describe', { kind: 'topic', name }))
+      throw new HighwaterError('UNKNOWN_TOPIC', `no topic has the ID ${topicId}`);
+    await this.apply(context, 'deleteTopic', { name, topicId });
+    return name;
+  }
+
+  /** Returns a topic's explicit settings, and the replica count on which its min ISR depends. */
+  async topicConfig(
+    context: RequestContext,
+    name: string,
+  ): Promise<{ config: ReadonlyMap<string, string>; replicas: number }> {
+    this.#options.admission.authorize(context, 'describe-configs', { kind: 'topic', name });
+    const topic = await this.#findTopic(context, (image) => topicNamed(image, name));
+    if (topic === undefined)
+      throw new HighwaterError('UNKNOWN_TOPIC', `topic ${quoteName(name)} does not exist`);
+    return {
+      config: topic.config,
+      replicas: topic.partitions.get(partitionNumber(0))?.replicas.length ?? 1,
+    };
+  }
+
+  /** Returns this broker's start-up settings and the dynamic settings that apply to it. */
+  brokerConfig(context: RequestContext): BrokerConfig {
+    const { admission, metadata, nodeId, settings } = this.#options;
+    admission.authorize(context, 'describe-configs', { kind: 'cluster' });
+    const dynamic = (broker: number) =>
+      metadata.image.brokerConfigs.get(broker) ?? new Map<string, string>();
+    return { nodeId, settings, own: dynamic(nodeId), shared: dynamic(allBrokers) };
+  }
+
+  get defaultReplicationFactor(): number {
+    return defaultReplicaCount(this.#options.metadata.image);
   }
 
   /** Must be sent to the partition's leader. */
@@ -138,8 +249,12 @@ export class AdminApi {
   }
 
   describeBroker(context: RequestContext): DiskUsage & Pick<AdminApiOptions, 'settings'> {
-    this.#options.admission.authorize(context, 'describe-configs', { kind: 'cluster' });
-    return { ...diskUsage(this.#storage()), settings: this.#options.settings };
+    const { settings, own, shared } = this.brokerConfig(context);
+    const dynamic = brokerSettings.flatMap(({ name, description }) => {
+      const value = own.get(name) ?? shared.get(name);
+      return value === undefined ? [] : [{ name, value, isDefault: false, meaning: description }];
+    });
+    return { ...diskUsage(this.#storage()), settings: [...settings, ...dynamic] };
   }
 
   /** Describes this broker's replicas of one topic, or of all topics if `name` is undefined. */
@@ -159,6 +274,20 @@ export class AdminApi {
     );
   }
 
+  /** Describes the data directory and this broker's replicas by topic name. */
+  describeDataDirectory(
+    context: RequestContext,
+  ): DiskUsage & { path: string; topics: Map<string, TopicUsage> } {
+    const { metadata, settings } = this.#options;
+    const topics = new Map<string, TopicUsage>();
+    for (const usage of this.describeLogs(context, undefined)) {
+      const topic = metadata.image.topics.get(usage.topicId);
+      if (topic !== undefined) topics.set(topic.name, usage);
+    }
+    const path = settings.find(({ name }) => name === 'data')?.value ?? '';
+    return { ...diskUsage(this.#storage()), path, topics };
+  }
+
   /** Opens a stream of the controller's event journal. Each request on it replaces the query. */
   openEventSession(
     context: RequestContext,
@@ -166,6 +295,16 @@ export class AdminApi {
   ): StreamSession<EventSubscription> {
     this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     return new EventSession(stream, this.#options);
+  }
+
+  /** Confirms a miss with the controller, since another broker may just have created the topic. */
+  async #findTopic(
+    context: RequestContext,
+    find: (image: MetadataImage) => TopicImage | undefined,
+  ): Promise<TopicImage | undefined> {
+    const { metadata } = this.#options;
+    if (find(metadata.image) === undefined) await waitForLatestMetadata(this.#options, context);
+    return find(metadata.image);
   }
 
   #storage(): LocalStorage {

@@ -10,7 +10,7 @@ export interface DeleteRecordsRequest {
   /** If set, guards against a topic that was deleted and recreated under the same name. */
   readonly topicId?: TopicId | undefined;
   readonly partition: PartitionNumber;
-  readonly beforeOffset: Offset;
+  readonly beforeOffset: Offset | 'high-watermark';
 }
 
 /** Followers' log start offsets change without notification. */
@@ -26,8 +26,10 @@ export async function deleteRecords(
   request: DeleteRecordsRequest,
   wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
 ): Promise<{ logStartOffset: Offset }> {
-  const { beforeOffset } = request;
   const { replica, leadership } = findLeader(partitions, request);
+  const beforeOffset =
+    request.beforeOffset === 'high-watermark' ? replica.latestOffset : request.beforeOffset;
+  if (beforeOffset === undefined) throw highWatermarkUnknown();
   const { highWatermark } = replica;
   if (beforeOffset > highWatermark) {
     // The previous leader may have acknowledged records up to the start of this epoch.

@@ -17,6 +17,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
@@ -168,7 +169,10 @@ export async function describeTopic(
           ? describeElection(image, topic, state)
           : describeReassignment(image, topic, state, state.leader),
     })),
-    settings: topicSettings.map((setting) => ({
+    settings: [
+      ...topicSettings,
+      ...kafkaTopicSettings.filter((setting) => config.has(setting.name)),
+    ].map((setting) => ({
       name: setting.name,
       value:
         config.get(setting.name) ??

@@ -151,7 +151,11 @@ function topicMetadata(topic: TopicImage, partitions: readonly PartitionMetadata
 }
 
 function countEntries({ config, partitions }: TopicMetadata): number {
-  return 1 + config.size + partitions.length;
+  let entries = 1 + partitions.length;
+  // A list of throttled replicas can be as large as many entries.
+  for (const { length } of config.values())
+    entries += 1 + Math.floor(length / approximateEntryBytes);
+  return entries;
 }
 
 function splitTopic(topic: TopicMetadata): TopicMetadata[] {

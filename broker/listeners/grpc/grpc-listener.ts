@@ -60,6 +60,8 @@ function registerAdminService(router: MethodRouter, { admin }: BrokerApi): void 
   registerChange('deleteTopic', adminService.deleteTopic);
   registerChange('alterTopic', adminService.alterTopic);
   registerChange('addPartitions', adminService.addPartitions);
+  registerChange('alterBroker', adminService.alterBroker);
+  registerChange('previewFeatures', adminService.previewFeatures);
   registerChange('drainBroker', adminService.drainBroker);
   registerChange('removeBroker', adminService.removeBroker);
   registerChange('electLeader', adminService.electLeader);

@@ -1,4 +1,7 @@
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { registerConfigAdmin } from './admin/configs.ts';
+import { registerReplicaAdmin } from './admin/replicas.ts';
+import { registerTopicAdmin } from './admin/topics.ts';
 import { registerFetch } from './fetch.ts';
 import { registerLogOffsets } from './log-offsets.ts';
 import { registerMetadata } from './metadata.ts';
@@ -7,6 +10,9 @@ import { KafkaRouter } from './router.ts';
 
 /** Each function registers the handlers of one family of APIs. */
 const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
+  registerTopicAdmin,
+  registerConfigAdmin,
+  registerReplicaAdmin,
   registerMetadata,
   registerProduce,
   registerFetch,

@@ -3,8 +3,10 @@
  * `npm run docs` writes them, and a test fails if the committed pages are stale.
  */
 
+import { brokerSettings } from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { describeSettingType, type SettingDefinition } from '../../../proto/model/setting.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
@@ -71,6 +73,20 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '`highwater topic alter`.',
     '',
     ...table(topicSettings),
+    '',
+    'Settings without an upper limit also accept values up to 2⁶³ − 1, which Kafka\'s tools use for "unlimited".',
+    '',
+    '### Other Kafka topic settings',
+    '',
+    "These are accepted so that Kafka's tools can send them. Most accept only Kafka's default, and refuse any other value.",
+    '',
+    ...table(kafkaTopicSettings),
+    '',
+    '## Dynamic broker settings',
+    '',
+    "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
+    '',
+    ...table(brokerSettings),
     '',
   ].join('\n');
 }

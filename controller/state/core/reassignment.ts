@@ -13,7 +13,12 @@
  */
 
 import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';
-import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
+import {
+  defaultReplicationFactor,
+  type HostedPartition,
+  type MetadataImage,
+  type TopicImage,
+} from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -35,7 +40,7 @@ import {
   withIsr,
   without,
 } from './partition-state.ts';
-import { chooseReplacement, defaultReplicationFactor, extendByRack } from './topics/placement.ts';
+import { chooseReplacement, extendByRack } from './topics/placement.ts';
 import { validateCapacity } from './topics/validation.ts';
 
 export interface Reassignment {

@@ -51,9 +51,6 @@ interface Candidate {
   secondReplicas: PersistentMap<NodeId, number>;
 }
 
-/** Capped by the number of brokers. */
-export const defaultReplicationFactor = 3;
-
 /** Lists the brokers that can hold new partitions: all that are not being removed. */
 export function remainingBrokers(image: Pick<MetadataImage, 'brokers'>): BrokerImage[] {
   return [...image.brokers.values()].filter(({ intent }) => intent !== 'remove');

@@ -1,13 +1,20 @@
 /** Creating and deleting topics, adding partitions and changing topic settings. */
 
 import { partitionMinIsr, targetReplicas } from '../../../../proto/metadata/eligibility.ts';
-import type { MetadataImage, TopicImage } from '../../../../proto/metadata/image.ts';
+import {
+  defaultReplicaCount,
+  type MetadataImage,
+  type TopicImage,
+} from '../../../../proto/metadata/image.ts';
 import { recoveryEpochFloor } from '../../../../proto/metadata/quorum-recovery.ts';
 import { type PartitionState, record } from '../../../../proto/metadata/records.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { formatSettingError } from '../../../../proto/model/setting.ts';
-import { readTopicSettings, validateTopicSetting } from '../../../../proto/model/topic-settings.ts';
+import {
+  acceptedTopicSettings,
+  readTopicSettings,
+  validateTopicSetting,
+} from '../../../../proto/model/topic-settings.ts';
 import {
   decided,
   type EventDraft,
@@ -19,7 +26,8 @@ import {
 import { type AvoidedBrokers, noAvoidedBrokers } from '../elections/successor.ts';
 import { nextState, partitionChangedRecord, withIsr } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
-import { defaultReplicationFactor, placeReplicas, remainingBrokers } from './placement.ts';
+import { diffSettings, editSettings, formatSettings, type SettingEdits } from '../settings.ts';
+import { placeReplicas, remainingBrokers } from './placement.ts';
 import {
   validateAssignment,
   validateCapacity,
@@ -63,7 +71,7 @@ export function decideCreateTopic(
   if ('code' in shape) return shape;
   // Internal topics are exempt, so that consumer groups work in a cluster at its limits.
   const tooMany = isInternal ? undefined : validateCapacity(image, sizeOf(shape));
-  const rejection = validateConfig(config, shape.replicationFactor) ?? tooMany;
+  const rejection = validateConfig(image, config, shape) ?? tooMany;
   if (rejection !== undefined) return rejection;
   if (request.validateOnly) return decided({ topicId });
   const settings = readTopicSettings(config);
@@ -79,7 +87,7 @@ export function decideCreateTopic(
     evidence: {
       topicId,
       ...shape,
-      settings: [...config].map((entry) => entry.join('=')).join(' '),
+      settings: formatSettings(config),
     },
   } as const;
   const created = record('topicCreated', { topicId, name, isInternal, config, partitions });
@@ -87,10 +95,19 @@ export function decideCreateTopic(
 }
 
 /** Brokers delete a topic's data only in response to this record (rule 6.14). */
-export function decideDeleteTopic(image: MetadataImage, name: string): Outcome<undefined> {
+export function decideDeleteTopic(
+  image: MetadataImage,
+  name: string,
+  expectedId?: TopicId,
+): Outcome<undefined> {
   const topic = findAlterableTopic(image, name);
   if ('code' in topic) return topic;
   const { topicId } = topic;
+  if (expectedId !== undefined && expectedId !== topicId)
+    return rejected(
+      'UNKNOWN_TOPIC',
+      `topic "${name}" has ID ${topicId}, but the request expected ${expectedId}; it may have been deleted and recreated`,
+    );
   const evidence = { topicId, partitions: topic.partitions.size };
   const event = {
     kind: 'topic-deleted',
@@ -101,10 +118,17 @@ export function decideDeleteTopic(image: MetadataImage, name: string): Outcome<u
   return decided(undefined, [record('topicDeleted', { topicId })], [event]);
 }
 
-/** `total` is the partition count after the change. */
+interface AddPartitions {
+  readonly name: string;
+  /** The partition count after the change. */
+  readonly total: number;
+  /** The replicas of each new partition. Absent for automatic placement. */
+  readonly assignment?: readonly (readonly NodeId[])[] | undefined;
+}
+
 export function decideAddPartitions(
   image: MetadataImage,
-  request: { readonly name: string; readonly total: number },
+  request: AddPartitions,
   random: number,
   full?: ReadonlySet<NodeId>,
 ): Outcome<undefined> {
@@ -117,15 +141,18 @@ export function decideAddPartitions(
   const rejection =
     validateGrowth(request.name, current, request.total) ??
     validateReplicationFactor(image, replicationFactor) ??
+    (request.assignment && validateAddedAssignment(image, request.assignment, shape)) ??
     validateCapacity(image, sizeOf(shape));
   if (rejection !== undefined) return rejection;
-  const placed = placeReplicas(image, {
-    ...shape,
-    settings: topic.settings,
-    existing: topic.partitions.values(),
-    random,
-    full,
-  });
+  const placed =
+    request.assignment ??
+    placeReplicas(image, {
+      ...shape,
+      settings: topic.settings,
+      existing: topic.partitions.values(),
+      random,
+      full,
+    });
   const partitions = placed.map((replicas, i) =>
     aboveLostHistory(image, newPartition(image, topic, current + i, replicas)),
   );
@@ -138,6 +165,20 @@ export function decideAddPartitions(
     evidence,
   } as const;
   return decided(undefined, [record('partitionsAdded', { topicId, partitions })], [event]);
+}
+
+function validateAddedAssignment(
+  image: MetadataImage,
+  assignment: readonly (readonly NodeId[])[],
+  { partitions, replicationFactor }: Shape,
+): Rejection | undefined {
+  const replicas = assignment[0]?.length ?? 0;
+  if (assignment.length === partitions && replicas === replicationFactor)
+    return validateAssignment(image, assignment);
+  return rejected(
+    'INVALID_REASSIGNMENT',
+    `the assignment has ${assignment.length} new partitions with ${replicas} replicas; expected ${partitions} with ${replicationFactor}`,
+  );
 }
 
 function validateGrowth(name: string, current: number, total: number): Rejection | undefined {
@@ -189,9 +230,7 @@ function resolveShape(image: MetadataImage, request: CreateTopic): Shape | Rejec
     );
   }
   const partitions = request.partitions ?? 1;
-  const brokers = remainingBrokers(image).length;
-  const replicationFactor =
-    request.replicationFactor ?? Math.max(1, Math.min(defaultReplicationFactor, brokers));
+  const replicationFactor = request.replicationFactor ?? defaultReplicaCount(image);
   const rejection =
     validatePartitionCount(partitions, 1) ?? validateReplicationFactor(image, replicationFactor);
   return rejection ?? { partitions, replicationFactor };
@@ -248,50 +287,32 @@ function aboveLostHistory(image: MetadataImage, fresh: PartitionState): Partitio
   };
 }
 
-interface AlterTopic {
-  readonly name: string;
-  readonly set: ReadonlyMap<string, string>;
-  /** Settings that go back to their default. */
-  readonly reset: readonly string[];
-}
-
 /** Changes a topic's settings. Commits nothing if they already have the requested values. */
 export function decideAlterTopic(
   image: MetadataImage,
-  request: AlterTopic,
+  request: SettingEdits & { readonly name: string },
   avoided: AvoidedBrokers = noAvoidedBrokers,
 ): Outcome<undefined> {
   const topic = findAlterableTopic(image, request.name);
   if ('code' in topic) return topic;
-  for (const name of request.reset) {
-    if (request.set.has(name)) {
-      return rejected('INVALID_CONFIG', `setting ${name} is both set and reset`, { setting: name });
-    }
-    if (topic.config.has(name)) continue;
-    // Validate a dummy value, just to find out whether the setting exists.
-    const invalidSetting = validateTopicSetting(name, '');
-    if (invalidSetting?.expected.startsWith('a known setting') === true) {
-      return rejected('INVALID_CONFIG', formatSettingError(invalidSetting), {
-        setting: name.slice(0, 255),
-      });
-    }
-  }
-  const config = new Map([...topic.config, ...request.set]);
-  for (const name of request.reset) config.delete(name);
+  const config = editSettings(topic.config, request, acceptedTopicSettings);
+  if ('code' in config) return config;
   // Keep settings written by a newer version without validating them. They have no effect here.
   const toValidate = [...config].filter(
-    ([name, value]) => request.set.has(name) || validateTopicSetting(name, value) === undefined,
+    ([name, value]) =>
+      topic.config.get(name) !== value || validateTopicSetting(name, value) === undefined,
   );
-  const rejection = validateConfig(new Map(toValidate), smallestReplicaCount(topic));
+  const shape = {
+    partitions: topic.partitions.size,
+    replicationFactor: smallestReplicaCount(topic),
+  };
+  const rejection = validateConfig(image, new Map(toValidate), shape);
   if (rejection !== undefined) return rejection;
-  if (isSameConfig(config, topic.config)) return decided(undefined);
+  const evidence = diffSettings(topic.config, config);
+  if (evidence === undefined) return decided(undefined);
   const { topicId } = topic;
   const settings = readTopicSettings(config);
   const records = [record('topicConfigChanged', { topicId, config })];
-  const evidence = {
-    set: [...request.set].map((entry) => entry.join('=')).join(' '),
-    reset: [...new Set(request.reset)].join(' '),
-  };
   const events: EventDraft[] = [
     { kind: 'topic-altered', subject: request.name, reason: 'admin request', evidence },
   ];
@@ -329,8 +350,4 @@ function smallestReplicaCount(topic: TopicImage): number {
     least = Math.min(least, replicas.length - Math.max(adding.length, removing.length));
   }
   return least;
-}
-
-function isSameConfig(a: ReadonlyMap<string, string>, b: ReadonlyMap<string, string>): boolean {
-  return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
 }

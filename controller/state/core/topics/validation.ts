@@ -8,10 +8,12 @@ import {
   isTopicName,
   topicNameExpected,
 } from '../../../../proto/metadata/topic-name.ts';
+import { featureError } from '../../../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
+import { findSettingConflict } from '../../../../proto/model/kafka-settings.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { formatSettingError } from '../../../../proto/model/setting.ts';
-import { validateTopicSetting } from '../../../../proto/model/topic-settings.ts';
+import { isLevelOneSetting, validateTopicSetting } from '../../../../proto/model/topic-settings.ts';
 import { type Rejection, rejected } from '../decision.ts';
 import { remainingBrokers } from './placement.ts';
 
@@ -127,16 +129,38 @@ export function validateAssignment(
   return undefined;
 }
 
-/** Rejects settings that are unknown, out of range or above the replication factor (rule B3.19). */
+/**
+ * Rejects settings that are unknown, out of range, contradictory, too new for the cluster, or above
+ * the replication factor (rule B3.19).
+ */
 export function validateConfig(
+  image: MetadataImage,
   config: ReadonlyMap<string, string>,
-  replicas: number,
+  {
+    partitions,
+    replicationFactor: replicas,
+  }: { readonly partitions: number; readonly replicationFactor: number },
 ): Rejection | undefined {
+  let bytes = 0;
   for (const [name, value] of config) {
     const invalidSetting = validateTopicSetting(name, value);
     if (invalidSetting !== undefined)
       return invalidConfig(name, value, formatSettingError(invalidSetting));
+    const unsupported = isLevelOneSetting(name, value)
+      ? undefined
+      : featureError(image.featureLevel, 'topicSettings');
+    if (unsupported !== undefined)
+      return invalidConfig(name, value, `cannot set ${name}: ${unsupported.message}`);
+    bytes += name.length + value.length;
   }
+  const maxBytes = partitions * limits.maxSettingBytesPerPartition;
+  if (bytes > maxBytes)
+    return rejected(
+      'INVALID_CONFIG',
+      `the settings take ${bytes} bytes; expected at most ${maxBytes}`,
+    );
+  const conflict = findSettingConflict(config);
+  if (conflict !== undefined) return rejected('INVALID_CONFIG', conflict);
   for (const name of ['min.insync.replicas', 'semi.sync.replicas']) {
     const value = config.get(name);
     if (value === undefined || value === 'majority' || Number(value) <= replicas) continue;

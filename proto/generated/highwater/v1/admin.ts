@@ -136,12 +136,15 @@ export const CreateTopicResponse = {
 export interface DeleteTopicRequest {
   readonly requestId: string;
   readonly name: string;
+  /** If set, the topic must have this ID. Needs feature level 2. */
+  readonly topicId?: TopicId | undefined;
 }
 
 export const DeleteTopicRequest = {
   write(message: DeleteTopicRequest, writer: Writer): Writer {
     if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
     if (message.name.length > 0) writer.uint32(18).string(message.name);
+    if (message.topicId !== undefined) writer.uint32(26).string(message.topicId);
     return writer;
   },
   encode(message: DeleteTopicRequest): readonly Uint8Array[] {
@@ -150,16 +153,18 @@ export const DeleteTopicRequest = {
   read(reader: Reader, end: number): DeleteTopicRequest {
     let requestId_: string = '';
     let name_: string = '';
+    let topicId_: TopicId | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: requestId_ = countValue(reader.string()); break;
         case 18: name_ = countValue(reader.string()); break;
+        case 26: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_ };
+    return { requestId: requestId_, name: name_, topicId: topicId_ };
   },
   decode(bytes: Uint8Array): DeleteTopicRequest {
     return decodeMessage('DeleteTopicRequest', bytes, (reader) => DeleteTopicRequest.read(reader, reader.len));
@@ -201,6 +206,11 @@ export interface AlterTopicRequest {
   readonly set: ReadonlyMap<string, string>;
   /** Names of the settings to reset to their defaults. */
   readonly reset: readonly string[];
+  /** Resets every setting that is not in `set`. This and the following fields need feature level 2. */
+  readonly resetOthers?: boolean | undefined;
+  readonly lists?: ListEdits | undefined;
+  /** Validates the request without changing anything. */
+  readonly validateOnly?: boolean | undefined;
 }
 
 export const AlterTopicRequest = {
@@ -209,6 +219,9 @@ export const AlterTopicRequest = {
     if (message.name.length > 0) writer.uint32(18).string(message.name);
     for (const [key, value] of message.set) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     for (const item of message.reset) writer.uint32(34).string(item);
+    if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
+    if (message.lists !== undefined) ListEdits.write(message.lists, writer.uint32(50).fork()).ldelim();
+    if (message.validateOnly !== undefined) writer.uint32(56).bool(message.validateOnly);
     return writer;
   },
   encode(message: AlterTopicRequest): readonly Uint8Array[] {
@@ -219,6 +232,9 @@ export const AlterTopicRequest = {
     let name_: string = '';
     const set_: Map<string, string> = new Map();
     const reset_: string[] = [];
+    let resetOthers_: boolean | undefined = undefined;
+    let lists_: ListEdits | undefined = undefined;
+    let validateOnly_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -235,14 +251,69 @@ export const AlterTopicRequest = {
           checkEnd(reader, stop); set_.set(countLongName(key), value ?? ''); break;
         }
         case 34: checkListLimit(reset_.length, 'reset'); reset_.push(countLongName(countValue(reader.string()))); break;
+        case 40: resetOthers_ = reader.bool(); break;
+        case 50: lists_ = ListEdits.read(reader, beginNested(reader)); break;
+        case 56: validateOnly_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, set: set_, reset: reset_ };
+    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, lists: lists_, validateOnly: validateOnly_ };
   },
   decode(bytes: Uint8Array): AlterTopicRequest {
     return decodeMessage('AlterTopicRequest', bytes, (reader) => AlterTopicRequest.read(reader, reader.len));
+  },
+};
+
+/** Comma-separated items to add to or remove from list settings, such as `cleanup.policy`. */
+export interface ListEdits {
+  readonly append: ReadonlyMap<string, string>;
+  readonly subtract: ReadonlyMap<string, string>;
+}
+
+export const ListEdits = {
+  write(message: ListEdits, writer: Writer): Writer {
+    for (const [key, value] of message.append) { writer.uint32(10).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const [key, value] of message.subtract) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: ListEdits): readonly Uint8Array[] {
+    return [ListEdits.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ListEdits {
+    const append_: Map<string, string> = new Map();
+    const subtract_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: {
+          checkListLimit(append_.size, 'append'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); append_.set(countLongName(key), value ?? ''); break;
+        }
+        case 18: {
+          checkListLimit(subtract_.size, 'subtract'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); subtract_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { append: append_, subtract: subtract_ };
+  },
+  decode(bytes: Uint8Array): ListEdits {
+    return decodeMessage('ListEdits', bytes, (reader) => ListEdits.read(reader, reader.len));
   },
 };
 
@@ -280,6 +351,10 @@ export interface AddPartitionsRequest {
   readonly name: string;
   /** The new total number of partitions. */
   readonly partitions: number;
+  /** Absent for automatic placement. This and the following field need feature level 2. */
+  readonly assignment?: ReplicaAssignment | undefined;
+  /** Validates the request without changing anything. */
+  readonly validateOnly?: boolean | undefined;
 }
 
 export const AddPartitionsRequest = {
@@ -287,6 +362,8 @@ export const AddPartitionsRequest = {
     if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
     if (message.name.length > 0) writer.uint32(18).string(message.name);
     if (message.partitions !== 0) writer.uint32(24).uint32(message.partitions);
+    if (message.assignment !== undefined) ReplicaAssignment.write(message.assignment, writer.uint32(34).fork()).ldelim();
+    if (message.validateOnly !== undefined) writer.uint32(40).bool(message.validateOnly);
     return writer;
   },
   encode(message: AddPartitionsRequest): readonly Uint8Array[] {
@@ -296,20 +373,54 @@ export const AddPartitionsRequest = {
     let requestId_: string = '';
     let name_: string = '';
     let partitions_: number = 0;
+    let assignment_: ReplicaAssignment | undefined = undefined;
+    let validateOnly_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: requestId_ = countValue(reader.string()); break;
         case 18: name_ = countValue(reader.string()); break;
         case 24: partitions_ = reader.uint32(); break;
+        case 34: assignment_ = ReplicaAssignment.read(reader, beginNested(reader)); break;
+        case 40: validateOnly_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, partitions: partitions_ };
+    return { requestId: requestId_, name: name_, partitions: partitions_, assignment: assignment_, validateOnly: validateOnly_ };
   },
   decode(bytes: Uint8Array): AddPartitionsRequest {
     return decodeMessage('AddPartitionsRequest', bytes, (reader) => AddPartitionsRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReplicaAssignment {
+  /** The replicas of each new partition. */
+  readonly partitions: readonly ReplicaList[];
+}
+
+export const ReplicaAssignment = {
+  write(message: ReplicaAssignment, writer: Writer): Writer {
+    for (const item of message.partitions) ReplicaList.write(item, writer.uint32(10).fork()).ldelim();
+    return writer;
+  },
+  encode(message: ReplicaAssignment): readonly Uint8Array[] {
+    return [ReplicaAssignment.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReplicaAssignment {
+    const partitions_: ReplicaList[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(partitions_.length, 'partitions'); partitions_.push(ReplicaList.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { partitions: partitions_ };
+  },
+  decode(bytes: Uint8Array): ReplicaAssignment {
+    return decodeMessage('ReplicaAssignment', bytes, (reader) => ReplicaAssignment.read(reader, reader.len));
   },
 };
 
@@ -1142,6 +1253,99 @@ export const LogDescription = {
   },
 };
 
+/** The edits work as in AlterTopicRequest. */
+export interface AlterBrokerRequest {
+  readonly requestId: string;
+  /** Absent to change the defaults of all brokers. */
+  readonly nodeId?: NodeId | undefined;
+  readonly set: ReadonlyMap<string, string>;
+  readonly reset: readonly string[];
+  readonly resetOthers?: boolean | undefined;
+  readonly lists?: ListEdits | undefined;
+  readonly validateOnly?: boolean | undefined;
+}
+
+export const AlterBrokerRequest = {
+  write(message: AlterBrokerRequest, writer: Writer): Writer {
+    if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
+    if (message.nodeId !== undefined) writer.uint32(16).uint32(message.nodeId);
+    for (const [key, value] of message.set) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const item of message.reset) writer.uint32(34).string(item);
+    if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
+    if (message.lists !== undefined) ListEdits.write(message.lists, writer.uint32(50).fork()).ldelim();
+    if (message.validateOnly !== undefined) writer.uint32(56).bool(message.validateOnly);
+    return writer;
+  },
+  encode(message: AlterBrokerRequest): readonly Uint8Array[] {
+    return [AlterBrokerRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): AlterBrokerRequest {
+    let requestId_: string = '';
+    let nodeId_: NodeId | undefined = undefined;
+    const set_: Map<string, string> = new Map();
+    const reset_: string[] = [];
+    let resetOthers_: boolean | undefined = undefined;
+    let lists_: ListEdits | undefined = undefined;
+    let validateOnly_: boolean | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: requestId_ = countValue(reader.string()); break;
+        case 16: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 26: {
+          checkListLimit(set_.size, 'set'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); set_.set(countLongName(key), value ?? ''); break;
+        }
+        case 34: checkListLimit(reset_.length, 'reset'); reset_.push(countLongName(countValue(reader.string()))); break;
+        case 40: resetOthers_ = reader.bool(); break;
+        case 50: lists_ = ListEdits.read(reader, beginNested(reader)); break;
+        case 56: validateOnly_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { requestId: requestId_, nodeId: nodeId_, set: set_, reset: reset_, resetOthers: resetOthers_, lists: lists_, validateOnly: validateOnly_ };
+  },
+  decode(bytes: Uint8Array): AlterBrokerRequest {
+    return decodeMessage('AlterBrokerRequest', bytes, (reader) => AlterBrokerRequest.read(reader, reader.len));
+  },
+};
+
+export interface AlterBrokerResponse {
+  readonly revision: Revision;
+}
+
+export const AlterBrokerResponse = {
+  write(message: AlterBrokerResponse, writer: Writer): Writer {
+    if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
+    return writer;
+  },
+  encode(message: AlterBrokerResponse): readonly Uint8Array[] {
+    return [AlterBrokerResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): AlterBrokerResponse {
+    let revision_: Revision = 0 as Revision;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { revision: revision_ };
+  },
+  decode(bytes: Uint8Array): AlterBrokerResponse {
+    return decodeMessage('AlterBrokerResponse', bytes, (reader) => AlterBrokerResponse.read(reader, reader.len));
+  },
+};
+
 export interface DrainBrokerRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
@@ -1895,6 +2099,8 @@ export const adminService = {
   describeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeBroker', request: DescribeBrokerRequest, response: DescribeBrokerResponse } satisfies UnaryMethod<DescribeBrokerRequest, DescribeBrokerResponse>,
   /** Returns the offsets, sizes and traffic of the responding broker's replicas. Reads only memory. */
   describeLogs: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeLogs', request: DescribeLogsRequest, response: DescribeLogsResponse } satisfies UnaryMethod<DescribeLogsRequest, DescribeLogsResponse>,
+  /** Changes the broker settings that take effect without a restart. Needs feature level 2. */
+  alterBroker: { kind: 'unary', path: '/highwater.v1.AdminService/AlterBroker', request: AlterBrokerRequest, response: AlterBrokerResponse } satisfies UnaryMethod<AlterBrokerRequest, AlterBrokerResponse>,
   /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
   /** Starts reassigning all replicas of a broker, which is unregistered once it has none. */
@@ -1908,6 +2114,8 @@ export const adminService = {
   transferController: { kind: 'unary', path: '/highwater.v1.AdminService/TransferController', request: TransferControllerRequest, response: TransferControllerResponse } satisfies UnaryMethod<TransferControllerRequest, TransferControllerResponse>,
   /** Raises the cluster's feature level after an upgrade. */
   finaliseFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/FinaliseFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
+  /** Validates a FinaliseFeatures request and returns its result without changing anything. */
+  previewFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/PreviewFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
   /** Streams the cluster's event journal. */
   watchEvents: { kind: 'stream', path: '/highwater.v1.AdminService/WatchEvents', request: WatchEventsRequest, response: WatchEventsResponse } satisfies StreamMethod<WatchEventsRequest, WatchEventsResponse>,
 };

@@ -28,7 +28,7 @@ export const RoundPurpose = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | undefined;
 }
 
 export const MetadataRecord = {
@@ -44,6 +44,7 @@ export const MetadataRecord = {
     if (message.body?.kind === 'brokerIntentChanged') BrokerIntentChanged.write(message.body.value, writer.uint32(74).fork()).ldelim();
     if (message.body?.kind === 'brokerStamped') BrokerStamped.write(message.body.value, writer.uint32(82).fork()).ldelim();
     if (message.body?.kind === 'brokerRemoved') BrokerRemoved.write(message.body.value, writer.uint32(90).fork()).ldelim();
+    if (message.body?.kind === 'brokerConfigChanged') BrokerConfigChanged.write(message.body.value, writer.uint32(242).fork()).ldelim();
     if (message.body?.kind === 'topicCreated') TopicCreated.write(message.body.value, writer.uint32(98).fork()).ldelim();
     if (message.body?.kind === 'topicDeleted') TopicDeleted.write(message.body.value, writer.uint32(106).fork()).ldelim();
     if (message.body?.kind === 'topicConfigChanged') TopicConfigChanged.write(message.body.value, writer.uint32(114).fork()).ldelim();
@@ -75,6 +76,7 @@ export const MetadataRecord = {
         case 74: body_ = { kind: 'brokerIntentChanged', value: BrokerIntentChanged.read(reader, beginNested(reader)) }; break;
         case 82: body_ = { kind: 'brokerStamped', value: BrokerStamped.read(reader, beginNested(reader)) }; break;
         case 90: body_ = { kind: 'brokerRemoved', value: BrokerRemoved.read(reader, beginNested(reader)) }; break;
+        case 242: body_ = { kind: 'brokerConfigChanged', value: BrokerConfigChanged.read(reader, beginNested(reader)) }; break;
         case 98: body_ = { kind: 'topicCreated', value: TopicCreated.read(reader, beginNested(reader)) }; break;
         case 106: body_ = { kind: 'topicDeleted', value: TopicDeleted.read(reader, beginNested(reader)) }; break;
         case 114: body_ = { kind: 'topicConfigChanged', value: TopicConfigChanged.read(reader, beginNested(reader)) }; break;
@@ -206,6 +208,50 @@ export const FeatureLevelFinalised = {
   },
   decode(bytes: Uint8Array): FeatureLevelFinalised {
     return decodeMessage('FeatureLevelFinalised', bytes, (reader) => FeatureLevelFinalised.read(reader, reader.len));
+  },
+};
+
+/** All dynamic settings of a broker after the change. Since feature level 2. */
+export interface BrokerConfigChanged {
+  /** A node ID, or 0 for the defaults of all brokers. */
+  readonly broker: number;
+  readonly config: ReadonlyMap<string, string>;
+}
+
+export const BrokerConfigChanged = {
+  write(message: BrokerConfigChanged, writer: Writer): Writer {
+    if (message.broker !== 0) writer.uint32(8).uint32(message.broker);
+    for (const [key, value] of message.config) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: BrokerConfigChanged): readonly Uint8Array[] {
+    return [BrokerConfigChanged.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BrokerConfigChanged {
+    let broker_: number = 0;
+    const config_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: broker_ = reader.uint32(); break;
+        case 18: {
+          checkListLimit(config_.size, 'config'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { broker: broker_, config: config_ };
+  },
+  decode(bytes: Uint8Array): BrokerConfigChanged {
+    return decodeMessage('BrokerConfigChanged', bytes, (reader) => BrokerConfigChanged.read(reader, reader.len));
   },
 };
 

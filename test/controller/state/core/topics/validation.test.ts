@@ -6,7 +6,7 @@ import { encodeRecords, record } from '../../../../../proto/metadata/records.ts'
 import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
 import { limits } from '../../../../../proto/model/limits.ts';
 import { leaderEpoch, partitionEpoch, revision } from '../../../../../proto/model/offset.ts';
-import { topicSettings } from '../../../../../proto/model/topic-settings.ts';
+import { acceptedTopicSettings } from '../../../../../proto/model/topic-settings.ts';
 import { nodes, state, theTopic } from '../../../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, rejection } from '../../decision-world.ts';
 
@@ -64,7 +64,10 @@ describe('cluster size limits', () => {
   });
 
   it('keep the largest snapshot within the Raft snapshot limit', () => {
-    const config = new Map(topicSettings.map(({ name }) => [name, '9'.repeat(17)]));
+    const config = new Map(acceptedTopicSettings.map((_, index) => [String(index), ''])).set(
+      '',
+      '9'.repeat(limits.maxSettingBytesPerPartition),
+    );
     const name = 'n'.repeat(limits.maxTopicNameBytes);
     const topic = { topicId: theTopic, name, isInternal: false, config, partitions: [] };
     const request = {

@@ -1,0 +1,198 @@
+/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. */
+
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../../../proto/kafka/messages/admin.ts';
+import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
+import type { BrokerApi } from '../../../api/broker-api.ts';
+import type { SettingChanges } from '../../../api/controller-gateway.ts';
+import type { RequestContext } from '../../../api/request.ts';
+import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
+import { KafkaRouter } from '../router.ts';
+import {
+  brokerConfigEntries,
+  type ConfigEntry,
+  decodeSettings,
+  sharedConfigEntries,
+  topicConfigEntries,
+} from './config-entries.ts';
+import { invalidRequest, runItems } from './items.ts';
+
+interface ConfigResource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+/** The settings of one type of resource. */
+interface Configurable {
+  describe(
+    api: BrokerApi,
+    context: RequestContext,
+    name: string,
+  ): Promise<ConfigEntry[]> | ConfigEntry[];
+  alter(
+    api: BrokerApi,
+    context: RequestContext,
+    name: string,
+    changes: SettingChanges,
+  ): Promise<unknown>;
+  readonly toError: ErrorMapping;
+}
+
+const topics: Configurable = {
+  describe: async ({ admin }, context, name) =>
+    topicConfigEntries(await admin.topicConfig(context, name)),
+  alter: ({ admin }, context, name, changes) =>
+    admin.apply(context, 'alterTopic', { ...changes, name }),
+  toError: topicError,
+};
+
+const brokers: Configurable = {
+  describe: ({ admin }, context, name) => {
+    const config = admin.brokerConfig(context);
+    const node = parseBroker(name);
+    if (node === undefined) return sharedConfigEntries(config);
+    if (node === config.nodeId) return brokerConfigEntries(config, admin.defaultReplicationFactor);
+    throw invalidRequest(
+      `this is broker ${config.nodeId}; ask broker ${node} for its own settings`,
+    );
+  },
+  alter: ({ admin }, context, name, changes) =>
+    admin.apply(context, 'alterBroker', { ...changes, nodeId: parseBroker(name) }),
+  toError: clusterError,
+};
+
+const resourceTypes = new Map([
+  [2, topics],
+  [4, brokers],
+]);
+
+const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
+
+export function registerConfigAdmin(router: KafkaRouter, api: BrokerApi): void {
+  router.register(describeConfigsApi, {
+    handle: (context, request) => describeConfigs(api, context, request),
+    fail: (error, { resources }) => ({
+      results: resources.map((resource) => fail(error, resource)),
+    }),
+  });
+  router.register(alterConfigsApi, alterHandler(api, replaceAll));
+  router.register(incrementalAlterConfigsApi, alterHandler(api, decodeOperations));
+}
+
+async function describeConfigs(
+  api: BrokerApi,
+  context: RequestContext,
+  { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
+): Promise<ResponseOf<typeof describeConfigsApi>> {
+  // Topics share their default entries. Copying those for each of 100,000 topics would be too large.
+  const trimmed = new WeakMap<ConfigEntry, ConfigEntry>();
+  const trim = (entry: ConfigEntry): ConfigEntry => {
+    const result = trimmed.get(entry) ?? {
+      ...entry,
+      synonyms: includeSynonyms ? entry.synonyms : [],
+      documentation: includeDocumentation ? entry.documentation : null,
+    };
+    trimmed.set(entry, result);
+    return result;
+  };
+  const results = await runItems(context, resources, {
+    nameOf,
+    run: async ({
+      resourceType,
+      resourceName,
+      configurationKeys,
+    }): Promise<ConfigResource & { configs?: ConfigEntry[] }> => {
+      const entries = await configurable(resourceType).describe(api, context, resourceName);
+      const wanted = new Set(configurationKeys);
+      const configs = entries.filter(({ name }) => wanted.size === 0 || wanted.has(name)).map(trim);
+      return { resourceType, resourceName, configs };
+    },
+    fail,
+  });
+  return { results };
+}
+
+function alterHandler<Configs>(api: BrokerApi, decode: (configs: Configs) => SettingChanges) {
+  interface Request {
+    readonly resources: readonly (ConfigResource & { readonly configs: Configs })[];
+    readonly validateOnly: boolean;
+  }
+  return {
+    handle: async (context: RequestContext, { resources, validateOnly }: Request) => ({
+      responses: await runItems(context, resources, {
+        nameOf,
+        run: async ({ resourceType, resourceName, configs }) => {
+          await configurable(resourceType).alter(api, context, resourceName, {
+            ...decode(configs),
+            validateOnly,
+          });
+          return { resourceType, resourceName };
+        },
+        fail,
+      }),
+    }),
+    fail: (error: HighwaterError, { resources }: Request) => ({
+      responses: resources.map((resource) => fail(error, resource)),
+    }),
+  };
+}
+
+function replaceAll(
+  configs: ElementOf<RequestOf<typeof alterConfigsApi>['resources']>['configs'],
+): SettingChanges {
+  return { set: decodeSettings(configs), reset: [], resetOthers: true };
+}
+
+function decodeOperations(
+  configs: ElementOf<RequestOf<typeof incrementalAlterConfigsApi>['resources']>['configs'],
+): SettingChanges {
+  const names = new Set<string>();
+  for (const { name, configOperation } of configs) {
+    if (names.has(name)) throw invalidRequest(`the request changes ${name} more than once`);
+    if (configOperation < operations.set || configOperation > operations.subtract)
+      throw invalidRequest(`unknown operation ${configOperation} on ${name}`);
+    names.add(name);
+  }
+  const select = (operation: number) =>
+    configs.filter(({ configOperation }) => configOperation === operation);
+  const append = decodeSettings(select(operations.append));
+  const subtract = decodeSettings(select(operations.subtract));
+  return {
+    set: decodeSettings(select(operations.set)),
+    reset: select(operations.delete).map(({ name }) => name),
+    lists: append.size + subtract.size === 0 ? undefined : { append, subtract },
+  };
+}
+
+function configurable(resourceType: number): Configurable {
+  const found = resourceTypes.get(resourceType);
+  if (found === undefined)
+    throw invalidRequest(`resources of type ${resourceType} have no settings in Highwater`);
+  return found;
+}
+
+/** An empty name stands for all brokers. */
+function parseBroker(name: string): NodeId | undefined {
+  if (name === '') return undefined;
+  if (/^[1-9]\d*$/.test(name) && Number(name) < 2 ** 31) return nodeId(Number(name));
+  throw invalidRequest(
+    `invalid broker "${name}"; expected a node ID, or an empty name for all brokers`,
+  );
+}
+
+function nameOf({ resourceType, resourceName }: ConfigResource): string {
+  return `resource "${resourceName}" of type ${resourceType}`;
+}
+
+function fail(
+  error: HighwaterError,
+  { resourceType, resourceName }: ConfigResource,
+): ConfigResource {
+  const toError = resourceTypes.get(resourceType)?.toError ?? clusterError;
+  return { resourceType, resourceName, ...toError(error) };
+}

@@ -1,0 +1,114 @@
+/** Edits to the settings of topics and brokers. */
+import { ListEdits } from '../../../proto/generated/highwater/v1/admin.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
+import { featureError } from '../../../proto/model/feature-levels.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import {
+  findSetting,
+  formatSettingError,
+  listItems,
+  type SettingDefinition,
+  validateSetting,
+} from '../../../proto/model/setting.ts';
+import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
+
+/** The fields are documented on `AlterTopicRequest`. */
+export interface SettingEdits {
+  readonly set: ReadonlyMap<string, string>;
+  readonly reset: readonly string[];
+  readonly resetOthers?: boolean | undefined;
+  readonly lists?: ListEdits | undefined;
+}
+
+/** Returns the edited settings. The caller validates their values. */
+export function editSettings(
+  current: ReadonlyMap<string, string>,
+  { set, reset, resetOthers, lists }: SettingEdits,
+  definitions: readonly SettingDefinition[],
+): Map<string, string> | Rejection {
+  const config = new Map([...(resetOthers === true ? [] : current), ...set]);
+  for (const name of reset) {
+    if (set.has(name)) return invalidEdit(name, `setting ${name} is both set and reset`);
+    const setting = findSetting(definitions, name, '');
+    // A setting from a newer version is unknown here, but can still be removed.
+    if ('expected' in setting && !current.has(name))
+      return invalidEdit(name, formatSettingError(setting));
+    config.delete(name);
+  }
+  for (const name of [...(lists?.append.keys() ?? []), ...(lists?.subtract.keys() ?? [])]) {
+    const setting = findSetting(definitions, name, '');
+    if ('expected' in setting) return invalidEdit(name, formatSettingError(setting));
+    if (setting.isList !== true)
+      return invalidEdit(name, `cannot append to or subtract from ${name}, which is not a list`);
+    const items = new Set([
+      ...listItems(config.get(name) ?? setting.default),
+      ...listItems(lists?.append.get(name)),
+    ]);
+    for (const item of listItems(lists?.subtract.get(name))) items.delete(item);
+    config.set(name, [...items].join(','));
+  }
+  return config;
+}
+
+function invalidEdit(name: string, message: string): Rejection {
+  return rejected('INVALID_CONFIG', message, { setting: name.slice(0, 255) });
+}
+
+/** Summarizes a change for the event journal. Undefined if the settings are equal. */
+export function diffSettings(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+): { readonly set: string; readonly reset: string } | undefined {
+  const set = formatSettings([...after].filter(([name, value]) => before.get(name) !== value));
+  const reset = [...before.keys()].filter((name) => !after.has(name)).join(' ');
+  return set === '' && reset === '' ? undefined : { set, reset };
+}
+
+/** Replica lists can be far too long for an event. */
+const maxShownValueLength = 100;
+
+export function formatSettings(config: Iterable<readonly [string, string]>): string {
+  return Array.from(config, ([name, value]) =>
+    value.length > maxShownValueLength
+      ? `${name}=${value.slice(0, maxShownValueLength)}…`
+      : `${name}=${value}`,
+  ).join(' ');
+}
+
+/** Changes the dynamic settings of one broker, or the defaults of all if `nodeId` is absent. */
+export function decideAlterBroker(
+  image: MetadataImage,
+  request: SettingEdits & { readonly nodeId?: NodeId | undefined },
+): Outcome<undefined> {
+  const { nodeId } = request;
+  if (nodeId !== undefined && !image.brokers.has(nodeId))
+    return rejected('INVALID_REQUEST', `broker ${nodeId} is not registered`, { nodeId });
+  for (const [name, value] of request.set) {
+    const setting = findSetting(brokerSettings, name, value);
+    if ('expected' in setting) {
+      const names = brokerSettings.map((known) => known.name).join(', ');
+      return invalidEdit(
+        name,
+        `cannot change ${name} on a running broker; expected one of ${names}`,
+      );
+    }
+    const error = validateSetting(setting, value);
+    if (error !== undefined) return invalidEdit(name, formatSettingError(error));
+  }
+  const current = image.brokerConfigs.get(nodeId ?? allBrokers) ?? new Map<string, string>();
+  const config = editSettings(current, request, brokerSettings);
+  if ('code' in config) return config;
+  const evidence = diffSettings(current, config);
+  if (evidence === undefined) return decided(undefined);
+  const unsupported = featureError(image.featureLevel, 'brokerSettings');
+  if (unsupported !== undefined)
+    return rejected(unsupported.code, unsupported.message, unsupported.facts);
+  const subject = nodeId === undefined ? 'cluster' : `broker ${nodeId}`;
+  return decided(
+    undefined,
+    [record('brokerConfigChanged', { broker: nodeId ?? allBrokers, config })],
+    [{ kind: 'broker-altered', subject, reason: 'admin request', evidence }],
+  );
+}

@@ -1,0 +1,28 @@
+/**
+ * Broker settings that are stored in the metadata and take effect without a restart. They are the
+ * ones that Kafka's reassignment tools set. All other settings of a node are in `node-settings.ts`.
+ */
+import { maxInt64, type SettingDefinition } from './setting.ts';
+
+export const leaderRateSetting = 'leader.replication.throttled.rate';
+export const followerRateSetting = 'follower.replication.throttled.rate';
+
+/** Takes the place of a node ID for settings that apply to every broker without its own value. */
+export const allBrokers = 0;
+
+function rate(name: string, description: string): SettingDefinition {
+  const type = { kind: 'integer', min: 1, max: Number.MAX_SAFE_INTEGER, unit: 'bytes' } as const;
+  return { name, type, default: maxInt64, description };
+}
+
+export const brokerSettings: readonly SettingDefinition[] = [
+  rate(
+    leaderRateSetting,
+    'Bytes per second that a broker sends to throttled replicas. If set, it overrides reassignment-bytes-per-second.',
+  ),
+  rate(followerRateSetting, "Bytes per second that a broker's throttled replicas receive."),
+  rate(
+    'replica.alter.log.dirs.io.max.bytes.per.second',
+    'Limits copying between log directories. A broker has only one, so any limit is met.',
+  ),
+];
