@@ -31,6 +31,11 @@ import type { CallLimits } from './admin-calls.ts';
 export interface GroupSummaryInfo {
   /** Group name. */
   readonly group: string;
+  /**
+   * `consumer` if the coordinator assigns partitions, as it does for this client and for Kafka's
+   * KIP-848 consumers. `classic` if the members use Kafka's classic protocol.
+   */
+  readonly type: string;
   /** `empty`, `reconciling` or `stable`. */
   readonly state: string;
   /** Number of members. */
@@ -39,6 +44,8 @@ export interface GroupSummaryInfo {
 
 /** The result of {@link GroupAdmin.describe}. */
 export interface GroupInfo extends Omit<GroupSummaryInfo, 'members'> {
+  /** What the members coordinate, such as `consumer` or `connect`. Empty if none has ever joined. */
+  readonly protocolType: string;
   /** The group's current generation. */
   readonly generation: bigint;
   /** Name of the partition assignment strategy. */
@@ -129,6 +136,8 @@ interface PageRequest {
   readonly signal: AbortSignal | undefined;
 }
 
+/** Older brokers send no type, and have only this one. */
+const defaultGroupType = 'consumer';
 const defaultTimeoutMs = 30_000;
 /** A live broker responds immediately, and a dead one is fenced within this time. */
 const defaultListTimeoutMs = 10_000;
@@ -171,7 +180,8 @@ export class GroupAdmin {
         continue;
       }
       for (const page of pages)
-        for (const summary of page.groups) groups.set(summary.group, summary);
+        for (const summary of page.groups)
+          groups.set(summary.group, { ...summary, type: summary.type || defaultGroupType });
       after = nextCursor(pages);
     }
     return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
@@ -314,6 +324,8 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
   const { group, state, generation, assignor, members } = response;
   return withJson({
     group,
+    type: response.type || defaultGroupType,
+    protocolType: response.protocolType,
     state,
     generation: BigInt(generation),
     assignor,

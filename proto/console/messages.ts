@@ -164,6 +164,8 @@ export interface GroupsResponse {
 
 export interface GroupView {
   readonly group: string;
+  readonly type: string;
+  readonly protocolType: string;
   readonly state: string;
   readonly members: readonly {
     readonly member: string;

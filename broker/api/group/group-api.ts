@@ -25,7 +25,12 @@ import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
-import { type HostedPartitions, noTopicId, type PartitionRef } from '../hosted-partitions.ts';
+import {
+  type HostedPartitions,
+  noTopicId,
+  type PartitionRef,
+  type TopicRef,
+} from '../hosted-partitions.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
@@ -164,6 +169,13 @@ export class GroupApi {
   ): Promise<GroupOffset[]> {
     const { group } = request;
     this.#authorize(context, 'describe', group);
+    // An unknown name would be reported as having no offsets, which resets the consumer.
+    if (
+      request.partitions?.some(
+        (ref) => resolveTopicId(this.#options.metadata.image, ref) === undefined,
+      )
+    )
+      await waitForLatestMetadata(this.#options, context);
     const { image } = this.#options.metadata;
     const requested = request.partitions && toPartitionKeys(image, request.partitions);
     return this.#options.coordinator.shardFor(group).read(group, (state = emptyGroup(group)) => {
@@ -240,23 +252,35 @@ export class GroupApi {
     if (!existed) throw unknownGroup(group);
   }
 
-  /** Deletes offsets of topics that the group no longer consumes. Resolves to one code per partition. */
+  /** Deletes offsets of topics that the group no longer consumes. Resolves to one result per partition. */
   async deleteOffsets(
     context: RequestContext,
     group: string,
     partitions: readonly PartitionRef[],
-  ): Promise<(ErrorCode | undefined)[]> {
-    const {
-      coordinator,
-      metadata: { image },
-    } = this.#options;
+  ): Promise<(Failure | undefined)[]> {
+    const { coordinator, metadata } = this.#options;
     this.#authorize(context, 'delete', group);
-    const keys = partitions.map((ref) =>
-      partitionKey(resolveTopicId(image, ref) ?? noTopicId, ref.partition),
+    const toFailure = (code: ErrorCode | undefined) => code && createFailure(code);
+    const failures = partitions.map(
+      (ref) => this.checkTopic(context, 'read', ref) ?? toFailure(lookupError(metadata.image, ref)),
     );
+    const keys = partitions
+      .filter((_, index) => failures[index] === undefined)
+      .map((ref) => partitionKey(resolveTopicId(metadata.image, ref) ?? noTopicId, ref.partition));
     const errors = await coordinator.shardFor(group).deleteOffsets(group, keys);
     if (errors === undefined) throw unknownGroup(group);
-    return partitions.map((ref, index) => lookupError(image, ref) ?? errors[index]);
+    let next = 0;
+    return failures.map((failure) => failure ?? toFailure(errors[next++]));
+  }
+
+  /** Returns a failure if the client may not use a topic's offsets, or if the topic is unknown. */
+  checkTopic(context: RequestContext, operation: Operation, ref: TopicRef): Failure | undefined {
+    const { admission, metadata } = this.#options;
+    const topic = metadata.image.topics.get(resolveTopicId(metadata.image, ref) ?? noTopicId);
+    const name = topic?.name ?? ref.topic;
+    const denial =
+      name === '' ? undefined : admission.denial(context, operation, { kind: 'topic', name });
+    return denial ?? (topic === undefined ? createFailure('UNKNOWN_TOPIC') : undefined);
   }
 
   #authorize(context: RequestContext, operation: Operation, group: string): void {

@@ -116,8 +116,10 @@ export class MembershipApi {
 
   /** Handles a KIP-848 heartbeat. */
   async poll(context: RequestContext, group: string, request: PollRequest): Promise<PollResponse> {
-    const { metadata, random } = this.#options;
+    const { admission, metadata, random } = this.#options;
     const shard = this.#shard(context, group);
+    for (const name of request.topics ?? [])
+      admission.authorize(context, 'describe', { kind: 'topic', name });
     const member =
       request.member === '' && request.epoch === pollEpochs.join ? random.uuid() : request.member;
     checkClientName('member ID', member, 1);

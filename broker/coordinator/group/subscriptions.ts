@@ -26,10 +26,10 @@ import type { TopicCatalog } from './core/reconcile.ts';
 
 const maxPatternLength = 1_000;
 /** Length alone is no limit: a short pattern with `{n}` can expand to 200,000 instructions. */
-const maxPatternCost = 1_000;
+const maxPatternCost = 500;
 /** Unicode classes and case-folded ranges beyond ASCII take milliseconds each to compile. */
 const unicodeSyntax = /\\[pP]|-(?:\\x\{|\\?\P{ASCII})/gu;
-const unicodeCost = 200;
+const unicodeCost = 100;
 /** Quoted text, an escape, a character class, a repetition count, or any other character. */
 const patternToken =
   /\\Q.*?(?:\\E|$)|\\[pPx]\{\^?\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]?|\{(\d+),?(\d*)\}|\(\?[a-zA-Z-]*\)|./gs;

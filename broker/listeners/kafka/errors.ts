@@ -5,7 +5,7 @@
  */
 import { type KafkaErrorName, kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { type ErrorCode, errorTable, type HighwaterError } from '../../../proto/model/errors.ts';
-import type { Failure } from '../../api/request.ts';
+import { createFailure, type Failure } from '../../api/request.ts';
 
 /** Named like the fields of most responses, so that it can be spread into them. */
 export interface KafkaError {
@@ -40,6 +40,18 @@ const commonCodes: CodeTable = {
   UNKNOWN_MEMBER: 'UNKNOWN_MEMBER_ID',
   STALE_GENERATION: 'ILLEGAL_GENERATION',
   GROUP_NOT_EMPTY: 'NON_EMPTY_GROUP',
+  INCONSISTENT_GROUP_PROTOCOL: 'INCONSISTENT_GROUP_PROTOCOL',
+  REBALANCE_IN_PROGRESS: 'REBALANCE_IN_PROGRESS',
+  MEMBER_ID_REQUIRED: 'MEMBER_ID_REQUIRED',
+  FENCED_INSTANCE_ID: 'FENCED_INSTANCE_ID',
+  UNRELEASED_INSTANCE_ID: 'UNRELEASED_INSTANCE_ID',
+  FENCED_MEMBER_EPOCH: 'FENCED_MEMBER_EPOCH',
+  STALE_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH',
+  INVALID_SESSION_TIMEOUT: 'INVALID_SESSION_TIMEOUT',
+  UNSUPPORTED_ASSIGNOR: 'UNSUPPORTED_ASSIGNOR',
+  INVALID_REGULAR_EXPRESSION: 'INVALID_REGULAR_EXPRESSION',
+  GROUP_MAX_SIZE_REACHED: 'GROUP_MAX_SIZE_REACHED',
+  GROUP_SUBSCRIBED_TO_TOPIC: 'GROUP_SUBSCRIBED_TO_TOPIC',
   UNSUPPORTED_VERSION: 'UNSUPPORTED_VERSION',
   UNSUPPORTED_COMPRESSION: 'UNSUPPORTED_COMPRESSION_TYPE',
   RECORD_TOO_LARGE: 'MESSAGE_TOO_LARGE',
@@ -127,6 +139,11 @@ export const groupError = createMapping('COORDINATOR_NOT_AVAILABLE', {
   ...coordinatorCodes,
   PERMISSION_DENIED: 'GROUP_AUTHORIZATION_FAILED',
 });
+
+/** Like `groupError`, for one item of a request. Undefined means success. */
+export function groupErrorCode(code: ErrorCode | undefined): number {
+  return code === undefined ? kafkaErrors.NONE : groupError(createFailure(code)).errorCode;
+}
 
 /** For the transaction coordinator. */
 export const transactionError = createMapping('COORDINATOR_NOT_AVAILABLE', {

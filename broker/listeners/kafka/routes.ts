@@ -3,6 +3,10 @@ import { registerConfigAdmin } from './admin/configs.ts';
 import { registerReplicaAdmin } from './admin/replicas.ts';
 import { registerTopicAdmin } from './admin/topics.ts';
 import { registerFetch } from './fetch.ts';
+import { registerFindCoordinator } from './find-coordinator.ts';
+import { registerGroupAdmin } from './group-admin.ts';
+import { registerGroupMembership } from './group-membership.ts';
+import { registerGroupOffsets } from './group-offsets.ts';
 import { registerLogOffsets } from './log-offsets.ts';
 import { registerMetadata } from './metadata.ts';
 import { registerProduce } from './produce.ts';
@@ -17,6 +21,10 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerProduce,
   registerFetch,
   registerLogOffsets,
+  registerFindCoordinator,
+  registerGroupMembership,
+  registerGroupOffsets,
+  registerGroupAdmin,
 ];
 
 export function createKafkaRouter(api: BrokerApi): KafkaRouter {

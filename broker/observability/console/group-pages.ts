@@ -109,9 +109,18 @@ async function describe(
   }
 }
 
-export function toGroupView({ group, state, members, partitions }: ConsoleGroup): GroupView {
+export function toGroupView({
+  group,
+  type,
+  protocolType,
+  state,
+  members,
+  partitions,
+}: ConsoleGroup): GroupView {
   return {
     group,
+    type,
+    protocolType,
     state,
     members: members.map(({ member, clientId, clientHost, held }) => ({
       member,

@@ -28,9 +28,10 @@ export const groupListCommand: Command = {
       const groups = await client.groups.list({ signal: context.signal });
       const lags = await totalLags(context, client, groups);
       context.output.rows(
-        ['group', 'state', 'members', 'lag'],
-        groups.map(({ group, state, members }) => ({
+        ['group', 'type', 'state', 'members', 'lag'],
+        groups.map(({ group, type, state, members }) => ({
           group,
+          type,
           state,
           members,
           lag: lags.get(group),
@@ -52,8 +53,9 @@ export const groupDescribeCommand: Command = {
       const [name = ''] = context.positionals;
       const group = await client.groups.describe(name, { signal: context.signal });
       const { state, generation, assignor, members } = group;
+      const protocol = group.type === 'classic' ? `classic ${group.protocolType} protocol, ` : '';
       context.output.print(
-        `Group "${name}" is ${state} with ${plural(members.length, 'member')} (generation ${generation}${assignor === '' ? '' : `, ${assignor} assignor`}).`,
+        `Group "${name}" is ${state} with ${plural(members.length, 'member')} (${protocol}generation ${generation}${assignor === '' ? '' : `, ${assignor} assignor`}).`,
       );
       if (context.has('members'))
         context.output.rows(

@@ -23,6 +23,7 @@ const maxLagSamples = 900;
 
 const groupColumns: readonly Column<GroupView>[] = [
   { title: 'Name', cell: ({ group }) => <a href={href('groups', group)}>{group}</a> },
+{ title: 'Type', cell: typeOf },
   { title: 'State', cell: statePill },
   { title: 'Topics', cell: (group) => abbreviate(topicsOf(group)) },
   numberColumn('Members', ({ members }) => members.length),
@@ -112,7 +113,7 @@ export function GroupPage({ group }: { readonly group: string }) {
     <Page
       title={group}
       parent={['Groups', '#/groups']}
-      status={data && statePill(data)}
+status={data && <>{statePill(data)} <Pill tone="plain">{typeOf(data)}</Pill></>}
       actions={
         data && (
           <>
@@ -227,6 +228,10 @@ function statePill({ state }: GroupView) {
   return (
     <Pill tone={state === 'stable' ? 'good' : state === 'empty' ? 'plain' : 'warn'}>{state}</Pill>
   );
+}
+
+function typeOf({ type, protocolType }: GroupView): string {
+return type === 'classic' ? `classic ${protocolType}` : type;
 }
 
 function topicsOf({ partitions }: GroupView): string[] {

@@ -1,0 +1,245 @@
+/** OffsetCommit, OffsetFetch and OffsetDelete, on the same offsets that native groups use. */
+
+import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
+import {
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
+} from '../../../proto/kafka/messages/groups.ts';
+import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import {
+  type CommitResult,
+  GroupApi,
+  type GroupOffset,
+  maxNoteLength,
+} from '../../api/group/group-api.ts';
+import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
+import { noTopicId, type TopicRef } from '../../api/hosted-partitions.ts';
+import type { Failure } from '../../api/request.ts';
+import { groupError } from './errors.ts';
+import { lookupError, toPartitionRef, toTopicRef } from './partitions.ts';
+import { servePerKey } from './per-key.ts';
+import { type KafkaContext, KafkaRouter } from './router.ts';
+
+type CommitTopic = ElementOf<RequestOf<typeof offsetCommitApi>['topics']>;
+type CommitPartition = ElementOf<CommitTopic['partitions']>;
+type FetchedGroup = ElementOf<ResponseOf<typeof offsetFetchApi>['groups']>;
+
+interface NamedTopic {
+  readonly name: string;
+  readonly topicId?: string;
+}
+
+interface GroupQuery {
+  readonly groupId: string;
+  readonly memberEpoch?: number;
+  /** Null selects every committed offset. */
+  readonly topics:
+    | readonly (NamedTopic & { readonly partitionIndexes: readonly number[] })[]
+    | null;
+}
+
+const firstBatchedFetchVersion = 8;
+
+export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi): void {
+  router.register(offsetCommitApi, {
+    handle: (context, request) =>
+      commitTopics(request.topics, (offsets) =>
+        groups.commitOffsets(context, {
+          group: request.groupId,
+          member: request.memberId,
+          instance: request.groupInstanceId ?? '',
+          generation: request.generationIdOrMemberEpoch,
+          offsets,
+        }),
+      ),
+    fail(error, { topics }) {
+      const { errorCode } = groupError(error);
+      return withErrorCodes(topics, () => errorCode);
+    },
+  });
+  router.register(offsetFetchApi, {
+    async handle(context, request) {
+      const queries = new Map(queriesOf(request, context).map((query) => [query.groupId, query]));
+      const queryOf = (groupId: string): GroupQuery => queries.get(groupId) ?? request;
+      const results = await servePerKey(
+        context,
+        queries.keys(),
+        (groupId) => fetchGroup(groups, context, queryOf(groupId)),
+        (groupId, error) => failedGroup(queryOf(groupId), error),
+      );
+      return { ...results[0], groups: results };
+    },
+    fail(error, request, context) {
+      const results = queriesOf(request, context).map((query) => failedGroup(query, error));
+      return { ...results[0], groups: results };
+    },
+  });
+  router.register(offsetDeleteApi, {
+    async handle(context, { groupId, topics }) {
+      const refs = topics.flatMap(({ name, partitions }) =>
+        partitions.map(({ partitionIndex }) => toPartitionRef(toTopicRef(name), partitionIndex)),
+      );
+      const failures = await groups.deleteOffsets(context, groupId, refs);
+      let next = 0;
+      return withErrorCodes(topics, (topic) => partitionErrorCode(topic, failures[next++]));
+    },
+    fail: groupError,
+  });
+}
+
+/** Leaves out negative partition numbers, which cannot exist. */
+export function toTopicPartitions(topic: TopicRef, indexes: readonly number[]): TopicPartitions {
+  return { ...topic, partitions: indexes.filter((index) => index >= 0).map(partitionNumber) };
+}
+
+/** Translates the topics of a commit request for `commit`, and its results back. */
+async function commitTopics(
+  topics: readonly (NamedTopic & Pick<CommitTopic, 'partitions'>)[],
+  commit: (offsets: GroupOffset[]) => Promise<readonly CommitResult[]>,
+) {
+  const fits = ({ committedMetadata }: CommitPartition): boolean =>
+    (committedMetadata ?? '').length <= maxNoteLength;
+  const results = await commit(
+    topics.flatMap(({ name, topicId, partitions }) =>
+      partitions
+        .filter(fits)
+        .map((partition) => toGroupOffset(toTopicRef(name, topicId), partition)),
+    ),
+  );
+  let next = 0;
+  return withErrorCodes(topics, (topic, partition) =>
+    fits(partition)
+      ? partitionErrorCode(topic, results[next++]?.failure)
+      : kafkaErrors.OFFSET_METADATA_TOO_LARGE,
+  );
+}
+
+function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset {
+  const { partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata } = partition;
+  return {
+    ...toPartitionRef(topic, partitionIndex),
+    position: {
+      offset: offset(Math.max(0, committedOffset)),
+      leaderEpoch: leaderEpoch(Math.max(0, committedLeaderEpoch)),
+    },
+    note: committedMetadata ?? '',
+    // Clients read a negative offset as "none", and kafkajs resets a group by committing one.
+    isRemoval: committedOffset < 0,
+  };
+}
+
+/** Builds a response that mirrors the request's topics, visiting the partitions in order. */
+function withErrorCodes<Partition extends { readonly partitionIndex: number }>(
+  topics: readonly (NamedTopic & { readonly partitions: readonly Partition[] })[],
+  errorCodeOf: (topic: NamedTopic, partition: Partition) => number,
+) {
+  return {
+    topics: topics.map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((partition) => ({
+        partitionIndex: partition.partitionIndex,
+        errorCode: errorCodeOf(topic, partition),
+      })),
+    })),
+  };
+}
+
+function partitionErrorCode({ name }: NamedTopic, failure: Failure | undefined): number {
+  if (failure === undefined) return kafkaErrors.NONE;
+  // To Kafka, a commit from outside a live group comes from an unknown member.
+  if (failure.code === 'GROUP_NOT_EMPTY') return kafkaErrors.UNKNOWN_MEMBER_ID;
+  return lookupError(groupError, failure, name === '').errorCode;
+}
+
+function queriesOf(
+  request: RequestOf<typeof offsetFetchApi>,
+  { version }: KafkaContext,
+): readonly GroupQuery[] {
+  return version < firstBatchedFetchVersion ? [request] : request.groups;
+}
+
+async function fetchGroup(
+  groups: GroupApi,
+  context: KafkaContext,
+  query: GroupQuery,
+): Promise<FetchedGroup> {
+  const { groupId, memberEpoch = 0 } = query;
+  const requested = query.topics?.map((topic) => {
+    const ref = toTopicRef(topic.name, topic.topicId);
+    const failure = groups.checkTopic(context, 'describe', ref);
+    // An unknown topic ID is an error, but an unknown name just has no offsets.
+    const isUnknownName = failure?.code === 'UNKNOWN_TOPIC' && ref.topicId === noTopicId;
+    return { ...topic, ref, failure: isUnknownName ? undefined : failure };
+  });
+  const offsets = await groups.fetchOffsets(context, {
+    group: groupId,
+    partitions: requested?.flatMap(({ ref, failure, partitionIndexes }) =>
+      failure ? [] : toTopicPartitions(ref, partitionIndexes),
+    ),
+    generation: memberEpoch,
+  });
+  const byTopic = new Map<string, Map<number, GroupOffset>>();
+  const isById = requested === undefined || requested[0]?.name === '';
+  // Offsets of deleted topics have no name.
+  for (const entry of offsets.filter(({ topic }) => topic !== '')) {
+    const key = isById ? entry.topicId : entry.topic;
+    byTopic.set(
+      key,
+      (byTopic.get(key) ?? new Map<number, GroupOffset>()).set(entry.partition, entry),
+    );
+  }
+  if (requested === undefined) {
+    const topics = Array.from(byTopic, ([topicId, found]) => {
+      const entries = [...found.values()];
+      return {
+        topicId,
+        name: entries[0]?.topic,
+        partitions: entries.map((entry) =>
+          fetchedPartition(entry.partition, kafkaErrors.NONE, entry),
+        ),
+      };
+    });
+    return { groupId, topics };
+  }
+  const served = new Set<GroupOffset>();
+  const topics = requested.map(({ ref, failure, partitionIndexes, ...topic }) => ({
+    ...topic,
+    partitions: partitionIndexes.flatMap((index) => {
+      const entry = byTopic.get(isById ? ref.topicId : ref.topic)?.get(index);
+      // Repeating a partition costs a client four bytes, and would cost the response its metadata.
+      if (entry !== undefined && served.has(entry)) return [];
+      if (entry !== undefined) served.add(entry);
+      return fetchedPartition(index, partitionErrorCode(topic, failure), entry);
+    }),
+  }));
+  return { groupId, topics };
+}
+
+/** Version 1 has no error code for the group, so each partition carries it too. */
+function failedGroup({ groupId, topics }: GroupQuery, error: HighwaterError): FetchedGroup {
+  const { errorCode } = groupError(error);
+  return {
+    groupId,
+    errorCode,
+    topics: topics?.map((topic) => ({
+      ...topic,
+      partitions: topic.partitionIndexes.map((index) => fetchedPartition(index, errorCode)),
+    })),
+  };
+}
+
+function fetchedPartition(partitionIndex: number, errorCode: number, entry?: GroupOffset) {
+  return {
+    partitionIndex,
+    errorCode,
+    committedOffset: entry?.position?.offset ?? -1,
+    // The unknown epoch is 0 here, and -1 in Kafka.
+    committedLeaderEpoch: entry?.position?.leaderEpoch || -1,
+    metadata: entry?.note ?? '',
+  };
+}

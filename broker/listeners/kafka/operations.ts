@@ -1,0 +1,20 @@
+/** Kafka's numbers for ACL operations. */
+import type { Operation } from '../../security/authorizer.ts';
+
+const operationCodes: Readonly<Record<Operation, number>> = {
+  read: 3,
+  write: 4,
+  create: 5,
+  delete: 6,
+  alter: 7,
+  describe: 8,
+  'cluster-action': 9,
+  'describe-configs': 10,
+  'alter-configs': 11,
+  'idempotent-write': 12,
+};
+
+/** Encodes an `authorizedOperations` field, which has one bit per operation. */
+export function operationBits(operations: readonly Operation[]): number {
+  return operations.reduce((bits, operation) => bits | (1 << operationCodes[operation]), 0);
+}

@@ -1,0 +1,28 @@
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { RequestContext } from '../../api/request.ts';
+
+const keysPerSlice = 64;
+
+/**
+ * Serves a request that names many groups or other coordinator keys, each with its own outcome. A
+ * repeated key is served once, because a few request bytes can ask for megabytes of response.
+ */
+export async function servePerKey<Result>(
+  context: RequestContext,
+  keys: Iterable<string>,
+  serve: (key: string) => Promise<Result>,
+  fail: (key: string, error: HighwaterError) => NoInfer<Result>,
+): Promise<Result[]> {
+  const distinct = [...new Set(keys)];
+  const results: Result[] = [];
+  while (results.length < distinct.length) {
+    if (results.length > 0) await new Promise<void>((resolve) => context.soon(resolve));
+    context.signal.throwIfAborted();
+    const slice = distinct.slice(results.length, results.length + keysPerSlice);
+    const pending = slice.map((key) =>
+      serve(key).catch((caught: unknown) => fail(key, HighwaterError.from(caught))),
+    );
+    results.push(...(await Promise.all(pending)));
+  }
+  return results;
+}
