@@ -9,18 +9,22 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { LatencyHistogram, type TrafficStats } from '../observability/metrics/traffic.ts';
+import { AccessControl } from '../security/access-control.ts';
+import type { Credentials, Principal } from '../security/authenticator.ts';
+import type { Authorizer, Operation, Resource } from '../security/authorizer.ts';
 import {
-  type Authorizer,
-  type Credentials,
-  describeDenial,
-  type Operation,
-  type Principal,
-  type Resource,
-} from '../security/authorizer.ts';
+  type HostedPartitions,
+  noTopicId,
+  type PartitionRef,
+  type TopicRef,
+} from './hosted-partitions.ts';
+import type { MetadataSource } from './metadata-source.ts';
 import { createFailure, type Failure, failureToError, type RequestContext } from './request.ts';
 
 export interface AdmissionOptions {
-  readonly authorizer: Authorizer;
+  readonly access: AccessControl;
+  readonly metadata: MetadataSource;
+  readonly partitions: HostedPartitions;
   readonly clock: Clock;
   readonly traffic: TrafficStats;
   /** Overrides the defaults in `limits`. */
@@ -41,8 +45,13 @@ export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'si
 
 type Caller = Pick<RequestContext, 'principal'>;
 
-/** The principal of a request that another broker has authorized. Compared by identity, not by name. */
-export const forwardingBroker: Principal = { name: 'broker', roles: [] };
+/** The principal of a request that another broker has authorized. */
+export const forwardingBroker: Principal = {
+  name: 'broker',
+  host: '',
+  roles: [],
+  isSuperUser: true,
+};
 
 export class Admission {
   readonly traffic: TrafficStats;
@@ -59,12 +68,19 @@ export class Admission {
   readonly unsentMetadata = new MemoryBudget();
   readonly #pendingWrites: MemoryBudget;
   readonly #pauseThreshold: number;
+  readonly #access: AccessControl;
   readonly #authorizer: Authorizer;
+  readonly #metadata: MetadataSource;
+  readonly #partitions: HostedPartitions;
   readonly #clock: Clock;
 
   constructor(options: AdmissionOptions) {
     const effective = { ...limits, ...options.limits };
-    this.#authorizer = options.authorizer;
+    this.#access = options.access;
+    this.#authorizer = options.access.authorizer;
+    this.#metadata = options.metadata;
+    this.#partitions = options.partitions;
+    options.metadata.watch(() => this.#authorizer.notifyWatchers());
     this.#clock = options.clock;
     this.#pendingWrites = new MemoryBudget(effective.maxPendingWrites);
     this.#pauseThreshold = effective.pendingWritesPauseThreshold;
@@ -75,7 +91,7 @@ export class Admission {
 
   /** Authenticates a request and creates its context. Throws UNAUTHENTICATED. */
   admit({ credentials, connection, timeoutMs, signal, soon }: IncomingRequest): RequestContext {
-    const principal = this.#authorizer.authenticate(credentials);
+    const principal = this.#access.authenticate(credentials, connection);
     return { principal, connection, deadlineMs: this.#clock.now() + timeoutMs, signal, soon };
   }
 
@@ -106,22 +122,64 @@ export class Admission {
   /** Like `authorize`, but returns the failure. For requests with a result per resource. */
   denial(caller: Caller, operation: Operation, resource: Resource): Failure | undefined {
     if (this.allows(caller, operation, resource)) return undefined;
-    return createFailure(
-      'PERMISSION_DENIED',
-      describeDenial(caller.principal, operation, resource),
-    );
+    const denial = this.#authorizer.deny(caller.principal, operation, resource);
+    return createFailure(denial.code, denial);
+  }
+
+  /**
+   * Like `denial`, for a topic given by name or ID. It never reveals the name behind an ID. An
+   * unknown ID passes, so that the caller reports it as unknown.
+   */
+  topicDenial(caller: Caller, operation: Operation, ref: TopicRef): Failure | undefined {
+    const name =
+      ref.topicId === noTopicId ? ref.topic : this.#metadata.image.topics.get(ref.topicId)?.name;
+    return name === undefined ? undefined : this.#topicDenial(caller, operation, ref, name);
+  }
+
+  /** Like `HostedPartitions.find`, but an unauthorized client learns nothing about the topic. */
+  findPartition(
+    caller: Caller,
+    operation: Operation,
+    ref: PartitionRef,
+  ): ReturnType<HostedPartitions['find']> {
+    const found = this.#partitions.find(ref);
+    const failure =
+      found.kind === 'hosted'
+        ? this.#topicDenial(caller, operation, ref, found.topic.name)
+        : this.topicDenial(caller, operation, ref);
+    return failure === undefined ? found : { kind: 'failed', failure };
+  }
+
+  /** Whether a response may mention the topic. */
+  maySeeTopic(caller: Caller, name: string): boolean {
+    return this.allows(caller, 'describe', { kind: 'topic', name });
+  }
+
+  maySeeEvent(
+    { principal }: Caller,
+    event: { readonly kind: string; readonly subject: string },
+  ): boolean {
+    return this.#authorizer.maySeeEvent(principal, event);
+  }
+
+  /** Runs an authorized administrative change, and records it in the audit log. */
+  audited<Result>(
+    { principal }: Caller,
+    action: string,
+    request: object,
+    apply: () => Promise<Result>,
+  ): Promise<Result> {
+    return this.#access.audit.change(principal, action, request, apply);
   }
 
   /** A check for filtering lists, where a refusal is not an error and is not audited. */
   allows({ principal }: Caller, operation: Operation, resource: Resource): boolean {
-    return (
-      principal === forwardingBroker || this.#authorizer.allows(principal, operation, resource)
-    );
+    return this.#authorizer.allows(principal, operation, resource);
   }
 
   /** Whether the client may perform the operation on at least one resource of this type. */
   allowsAny({ principal }: Caller, operation: Operation, type: ResourceType): boolean {
-    return principal === forwardingBroker || this.#authorizer.allowsAny(principal, operation, type);
+    return this.#authorizer.allowsAny(principal, operation, type);
   }
 
   /** Every operation that the client may perform on the resource. */
@@ -132,21 +190,45 @@ export class Admission {
   }
 
   /**
-   * Calls `close` when the client's permissions change, and returns a function that unsubscribes.
+   * Calls `close` when the client may have lost a right, and returns a function that unsubscribes.
    * Streams need this. Unary requests do not, because their deadline ends them.
    */
   watchPermissions(
+    { principal }: Caller,
     credentials: Credentials,
     close: (error: HighwaterError) => void,
-  ): (() => void) | undefined {
+  ): () => void {
     // Not UNAUTHENTICATED, which a producer takes to mean that nothing on the stream was written.
-    return this.#authorizer.watch?.(credentials, () =>
+    return this.#access.watch(principal, credentials, () =>
       close(new HighwaterError('CONNECTION_LOST', "the client's permissions changed; reconnect")),
     );
   }
 
+  /** Calls `listener` when the client may have gained a right, and returns a function that unsubscribes. */
+  watchGrants({ principal }: Caller, listener: () => void): () => void {
+    return this.#authorizer.watch(principal, 'granted', listener);
+  }
+
   openPendingWrites({ connection }: Pick<RequestContext, 'connection'>): PendingWrites {
     return new PendingWrites(this.#pendingWrites, connection, this.#pauseThreshold);
+  }
+
+  #topicDenial(
+    caller: Caller,
+    operation: Operation,
+    { topicId }: TopicRef,
+    name: string,
+  ): Failure | undefined {
+    const resource = { kind: 'topic', name } as const;
+    if (this.allows(caller, operation, resource)) return undefined;
+    const knowsName = topicId === noTopicId || this.maySeeTopic(caller, name);
+    const denial = this.#authorizer.deny(
+      caller.principal,
+      operation,
+      resource,
+      knowsName ? undefined : topicId,
+    );
+    return createFailure(denial.code, denial);
   }
 }
 

@@ -2,6 +2,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import type { ControllerGateway } from './controller-gateway.ts';
@@ -30,6 +31,7 @@ export interface BrokerApi {
   readonly groups: GroupApi;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
+  readonly access: AccessApi;
 }
 
 export interface BrokerApiOptions
@@ -68,5 +70,6 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     membership: new MembershipApi(dependencies),
     routing: new RoutingApi({ ...dependencies, admin }),
     admin,
+    access: new AccessApi({ ...dependencies, admin }),
   };
 }

@@ -1,5 +1,8 @@
+import type { UncheckedAcl } from '../../proto/model/acls.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
+import type { Quota } from '../../proto/model/quotas.ts';
+import type { UserCredential } from '../../proto/model/users.ts';
 
 /** The requests that the API sends to the active controller. */
 export interface ControllerGateway {
@@ -84,6 +87,12 @@ interface AdminChanges {
     validateOnly?: boolean | undefined;
   }>;
   alterBroker: Change<SettingChanges & { nodeId?: NodeId | undefined }>;
+  alterAcls: Change<
+    { add: readonly UncheckedAcl[]; remove: readonly UncheckedAcl[] },
+    { changed: number }
+  >;
+  alterUser: Change<{ name: string; set: readonly UserCredential[]; remove: readonly string[] }>;
+  alterQuota: Change<Quota & { validateOnly: boolean }>;
   drainBroker: Change<{ nodeId: NodeId; undo: boolean }, { leadersLeft: number }>;
   removeBroker: Change<{ nodeId: NodeId }, { replicasLeft: number }>;
   electLeader: Change<

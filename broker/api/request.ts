@@ -8,7 +8,7 @@ import {
   HighwaterError,
 } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { Principal } from '../security/authorizer.ts';
+import type { Principal } from '../security/authenticator.ts';
 
 /** The client and lifetime of one request or stream. Created by `Admission.admit`. */
 export interface RequestContext {

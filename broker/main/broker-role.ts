@@ -28,7 +28,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
-import type { Authorizer } from '../security/authorizer.ts';
+import { AccessControl } from '../security/access-control.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { Machine } from './machine.ts';
@@ -43,7 +43,7 @@ export interface BrokerRoleOptions {
   readonly logs: LogDirectory;
   readonly endpoint: LinkEndpoint;
   readonly controllers: readonly PeerAddress[];
-  readonly authorizer: Authorizer;
+  readonly access: AccessControl;
   /** The voter set stored by this node's own controller. Undefined on a broker-only node. */
   readonly voters: readonly PeerAddress[] | undefined;
   readonly rack: string;
@@ -133,7 +133,7 @@ export class BrokerRole {
 
   /** Builds the broker API and registers its gRPC services. */
   serve(server: RpcServer): void {
-    const { nodeId, machine, directory, authorizer } = this.#options;
+    const { nodeId, machine, directory, access } = this.#options;
     const { clock, logger, random } = machine;
     invariant(
       directory.identity !== undefined,
@@ -161,7 +161,7 @@ export class BrokerRole {
     const api = createBrokerApi({
       nodeId,
       clock,
-      authorizer,
+      access,
       metadata,
       controller,
       leaders: new LeaderClient(peers),

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { type CommandContext, UsageError } from '../../client/cli/command.ts';
 import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
-import { type NodeConfig, nodeSettings, parseNodeConfig } from '../../proto/model/node-settings.ts';
+import { type NodeConfig, nodeFlags, parseNodeConfig } from '../../proto/model/node-settings.ts';
 
 const prefix = 'HIGHWATER_';
 /** Variables that configure the CLI and are not node settings. */
@@ -33,7 +33,7 @@ export function loadConfig(context: CommandContext): NodeConfig {
   if (file !== undefined) overlay(values, fromFile(file));
   else if (existsSync('highwater.json')) overlay(values, fromFile('highwater.json'));
   overlay(values, fromEnvironment(context.environment));
-  for (const setting of nodeSettings) {
+  for (const setting of nodeFlags) {
     const value = context.option(setting.name);
     if (value !== undefined) values.set(setting.name, value);
   }

@@ -48,6 +48,8 @@ export interface Machine {
   readonly fileSystem: FileSystem;
   readonly keyValue: KeyValueOpener;
   readonly logger: Logger;
+  /** Replaces `logger` for the audit log, which a higher log level must not suppress. */
+  readonly auditLogger?: Logger;
   readonly network: WireNetwork;
   /** `isReady` backs the health service, the only one open to unauthenticated clients. */
   createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): RpcServer;
@@ -113,6 +115,9 @@ export function createNodeMachine(
     fileSystem: files,
     keyValue: stores,
     logger,
+    ...(['warn', 'error'].includes(config.logLevel) && {
+      auditLogger: pinoLogger('info').logger.with({ node: config.nodeId }),
+    }),
     network: createNetwork(certificates, {
       logger,
       clock,

@@ -17,9 +17,9 @@ import {
 import { nodeMetrics } from '../observability/metrics/node-metrics.ts';
 import { createNodeView } from '../observability/node-view.ts';
 import type { NodeReadiness } from '../observability/readiness.ts';
-import type { Authorizer } from '../security/authorizer.ts';
+import { AccessControl } from '../security/access-control.ts';
 import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';
-import { anonymousToken } from '../security/token-authorizer.ts';
+import { anonymousToken } from '../security/token-authenticator.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
 import type { Machine } from './machine.ts';
@@ -35,7 +35,7 @@ interface NodeHttpOptions extends NodeComponents {
   readonly config: NodeConfig;
   readonly machine: Machine;
   readonly endpoint: LinkEndpoint;
-  readonly authorizer: Authorizer;
+  readonly access: AccessControl;
 }
 
 export class NodeHttp {
@@ -63,9 +63,9 @@ export class NodeHttp {
 
   /** Adds the metrics and console routes, once the roles exist. */
   serve(options: NodeHttpOptions): void {
-    const { config, machine, endpoint, authorizer } = options;
+    const { config, machine, endpoint, access } = options;
     const { clock, logger, certificates } = machine;
-    const node = createNodeView({ ...options, clock, certificates });
+    const node = createNodeView({ ...options, clock, certificates, audit: access.audit });
     const address = usesHttps(config) ? `https://${this.address}` : this.address;
     this.#console = createConsoleBackend({
       node,
@@ -77,8 +77,8 @@ export class NodeHttp {
       connect: consoleClientFactory(machine),
     });
     const metrics = nodeMetrics(node, this.#console.telemetry);
-    serveMetrics(this.#server, metrics, clock, metricsAccessCheck(config, authorizer));
-    serveConsole(this.#server, { ...this.#console, config, clock, authorizer });
+    serveMetrics(this.#server, metrics, clock, metricsAccessCheck(config, access));
+    serveConsole(this.#server, { ...this.#console, config, clock, access });
   }
 
   async close(): Promise<void> {

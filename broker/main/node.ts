@@ -1,6 +1,7 @@
 /** Starts and stops a node, which has the broker role, the controller role or both. */
 import { noCluster } from '../../proto/link/hello.ts';
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
+import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
@@ -19,8 +20,7 @@ import { ensureStorageId } from '../cluster/bootstrap-file.ts';
 import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
 import { NodeReadiness } from '../observability/readiness.ts';
-import { createAuthorizer } from '../security/access-control.ts';
-import type { Authorizer } from '../security/authorizer.ts';
+import { AccessControl, createAccessControl } from '../security/access-control.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
@@ -106,7 +106,7 @@ class NodeLifecycle {
     const machine = this.#machine;
     const { nodeId, roles, quorum, peerListen } = config;
     const { logger } = machine;
-    const authorizer = createAuthorizer(config, machine);
+    const access = createAccessControl(config, machine, () => this.#currentImage());
     const directory = await DataDirectory.open(
       machine.fileSystem,
       machine.absolutePath(config.dataDirectory),
@@ -135,7 +135,7 @@ class NodeLifecycle {
     const context = { ...identity, directory, endpoint, time, stores: this.#stores };
     if (roles.includes('controller')) await this.#openController(context);
     const clients = roles.includes('broker')
-      ? await this.#openBroker(context, authorizer, readiness)
+      ? await this.#openBroker(context, access, readiness)
       : undefined;
     const peerPort = await endpoint.listen(peerListen.host, peerListen.port);
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
@@ -143,7 +143,7 @@ class NodeLifecycle {
     const clusterIdCheck = new ClusterIdCheck({ nodeId, endpoint, quorum, logger });
     readiness.delegateTo(this.#broker ?? this.#controller, clusterIdCheck);
     const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
-    this.#http.serve({ ...components, config, machine, endpoint, authorizer });
+    this.#http.serve({ ...components, config, machine, endpoint, access });
     if (clients !== undefined) this.#broker?.start({ clients, peers });
 
     const http = this.#http.address;
@@ -196,6 +196,12 @@ class NodeLifecycle {
     return directory.identity;
   }
 
+  /** Empty until the node has caught up, because replayed history may hold rights that were since revoked. */
+  #currentImage(): MetadataImage {
+    if (this.#broker !== undefined) return this.#broker.metadata.image;
+    return this.#controller?.readiness().length === 0 ? this.#controller.image : emptyImage;
+  }
+
   #createEndpoint(storageId: StorageId, clusterId: ClusterId): LinkEndpoint {
     const { nodeId, quorum, sessionMs } = this.#config;
     const ids = { clusterId, nodeId, storageId, incarnationId: this.#incarnation };
@@ -224,13 +230,13 @@ class NodeLifecycle {
   /** Opens the client listener and returns the address to advertise for it. */
   async #openBroker(
     context: RoleContext,
-    authorizer: Authorizer,
+    access: AccessControl,
     readiness: NodeReadiness,
   ): Promise<Address> {
     const config = this.#config;
     this.#broker = new BrokerRole({
       ...context,
-      authorizer,
+      access,
       machine: this.#machine,
       incarnationId: this.#incarnation,
       logs: context.stores.logs,
@@ -247,7 +253,7 @@ class NodeLifecycle {
     });
     this.#rpc = this.#machine.createRpcServer(
       () => readiness.isReady,
-      authorizer.authenticate.bind(authorizer),
+      (call) => access.authenticate(call, call.remote),
     );
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(config.listen.host, config.listen.port);

@@ -1,6 +1,6 @@
 /** `highwater server`: runs one node until it is stopped. */
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
-import { type NodeConfig, nodeSettings } from '../../proto/model/node-settings.ts';
+import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
 import { loadConfig } from './config.ts';
 import { tuneGarbageCollector } from './gc-tuning.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from './machine.ts';
@@ -15,7 +15,7 @@ export const serverCommand: Command = {
       value: 'FILE',
       description: 'JSON file of settings (default: highwater.json, if it exists).',
     },
-    ...nodeSettings.map((setting) =>
+    ...nodeFlags.map((setting) =>
       setting.type.kind === 'boolean'
         ? { name: setting.name, description: setting.description }
         : {

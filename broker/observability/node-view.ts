@@ -6,6 +6,7 @@ import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
+import { AuditLog } from '../security/audit-log.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
 import { TrafficStats } from './metrics/traffic.ts';
 import type { NodeReadiness } from './readiness.ts';
@@ -18,6 +19,7 @@ export interface ObservedNode {
   /** Undefined on a broker-only node. */
   readonly controller?: ObservedController | undefined;
   readonly readiness?: NodeReadiness;
+  readonly audit?: AuditLog;
   readonly certificates?: NodeCertificates | undefined;
 }
 
@@ -64,6 +66,7 @@ export interface NodeView {
   readonly clock: Clock;
   /** All zeros on a controller-only node. */
   readonly traffic: TrafficStats;
+  readonly auditCounts: AuditLog['counts'];
   cluster(): ClusterStatus;
   /** Undefined until the node has caught up. Before that its metadata can be arbitrarily old. */
   image(): MetadataImage | undefined;
@@ -92,6 +95,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     nodeId,
     clock,
     traffic: broker?.traffic ?? new TrafficStats(),
+    auditCounts: node.audit?.counts ?? new Map(),
     cluster() {
       const active = broker?.metadata.activeController ?? controller?.quorum.status.leader;
       return {

@@ -1,23 +1,113 @@
-/** Builds a node's authorizer from its config and keeps it in sync with the tokens file. */
+/** A node's authentication, authorization and audit log, which all of its listeners share. */
 
-import type { ResourceType } from '../../proto/model/acls.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isLoopback } from '../../proto/model/host-port.ts';
+import { canonicalIpAddress, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import type { Logger } from '../../proto/runtime/logger.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
+import { AuditLog } from './audit-log.ts';
 import {
-  type Authorizer,
-  allowAllAuthorizer,
+  type Authenticator,
   type Credentials,
-  type Operation,
+  type Identity,
+  openAuthenticator,
   type Principal,
   permissionsKey,
-  type Resource,
-} from './authorizer.ts';
+} from './authenticator.ts';
+import { Authorizer } from './authorizer.ts';
 import { reloadable } from './reloadable.ts';
-import { hasCertificateEntries, tokenAuthorizer } from './token-authorizer.ts';
+import { hasCertificateEntries, tokenAuthenticator } from './token-authenticator.ts';
 
-interface AuthorizerDependencies {
+const maxRememberedLogins = 16_384;
+
+export class AccessControl {
+  readonly authorizer: Authorizer;
+  readonly audit: AuditLog;
+  readonly #authenticator: Authenticator;
+  /** The last login on recent connections, oldest first. Clients repeat their credentials with every call. */
+  readonly #logins = new Map<
+    string,
+    { readonly identity: Identity; readonly principal: Principal }
+  >();
+
+  /** `image` must return `emptyImage` until the node has caught up with the metadata. */
+  constructor(authenticator: Authenticator, image: () => MetadataImage, audit: AuditLog) {
+    this.#authenticator = authenticator;
+    this.authorizer = new Authorizer(image, audit);
+    this.audit = audit;
+  }
+
+  /** False if authentication is off, so that ACLs have no effect. */
+  get isEnforced(): boolean {
+    return this.#authenticator !== openAuthenticator;
+  }
+
+  /** Identifies the client at the `host:port` of `connection`, or throws UNAUTHENTICATED. */
+  authenticate(credentials: Credentials, connection: string): Principal {
+    const identity = this.#identify(credentials, connection);
+    const last = this.#logins.get(connection);
+    if (last?.identity === identity) return last.principal;
+    const principal = { ...identity, host: last?.principal.host ?? hostOf(connection) };
+    const mechanism = mechanismOf(credentials);
+    if (mechanism !== undefined && identity.name !== last?.identity.name)
+      this.audit.login(principal, mechanism);
+    this.#logins.set(connection, { identity, principal });
+    if (this.#logins.size > maxRememberedLogins) {
+      const [oldest = ''] = this.#logins.keys();
+      this.#logins.delete(oldest);
+    }
+    return principal;
+  }
+
+  /** Calls `onRevoked` if the client's credentials change or it may have lost a right. Returns a function that unsubscribes. */
+  watch(principal: Principal, credentials: Credentials, onRevoked: () => void): () => void {
+    const unwatchCredentials = this.#authenticator.watch?.(credentials, onRevoked);
+    const unwatchAcls = this.authorizer.watch(principal, 'revoked', onRevoked);
+    return () => {
+      unwatchCredentials?.();
+      unwatchAcls();
+    };
+  }
+
+  #identify(credentials: Credentials, connection: string): Identity {
+    try {
+      return this.#authenticator.authenticate(credentials);
+    } catch (caught) {
+      const mechanism = mechanismOf(credentials);
+      if (mechanism !== undefined) this.audit.loginFailed(hostOf(connection), mechanism);
+      throw caught;
+    }
+  }
+}
+
+/** Undefined for a client that does not try to sign in, such as a health probe. */
+function mechanismOf({ headers, certificateSubject }: Credentials): string | undefined {
+  if (headers['authorization'] !== undefined) return 'token';
+  return certificateSubject === undefined ? undefined : 'certificate';
+}
+
+function hostOf(connection: string): string {
+  const [host = ''] = (parseHostPort(connection)?.host ?? connection).split('%');
+  return canonicalIpAddress(host) ?? host;
+}
+
+/** Throws INVALID_CONFIG like `createAuthenticator`. */
+export function createAccessControl(
+  config: NodeConfig,
+  dependencies: AuthenticatorDependencies & {
+    readonly clock: Clock;
+    readonly auditLogger?: Logger;
+  },
+  image: () => MetadataImage,
+): AccessControl {
+  const { clock, logger, auditLogger = logger } = dependencies;
+  const knowsClients = config.requiresAuthentication || config.requiresClientCertificates;
+  const audit = new AuditLog(knowsClients ? auditLogger : silentLogger, clock);
+  return new AccessControl(createAuthenticator(config, dependencies), image, audit);
+}
+
+interface AuthenticatorDependencies {
   readonly logger: Logger;
   readText(path: string): string;
   /** Registers a listener to call whenever the tokens file may have changed. */
@@ -25,13 +115,14 @@ interface AuthorizerDependencies {
 }
 
 /** Throws INVALID_CONFIG if the config would expose an unprotected listener by accident. */
-export function createAuthorizer(
+export function createAuthenticator(
   config: NodeConfig,
-  dependencies: AuthorizerDependencies,
-): Authorizer {
+  dependencies: AuthenticatorDependencies,
+): Authenticator {
   checkListenersAreProtected(config);
   const { tokensFile, requiresClientCertificates } = config;
-  if (tokensFile === undefined) return allowAllAuthorizer;
+  if (!config.requiresAuthentication) return openAuthenticator;
+  if (tokensFile === undefined) return tokenAuthenticator('', false);
 
   const { logger } = dependencies;
   const warnIfCertificatesIgnored = (text: string): void => {
@@ -57,15 +148,15 @@ export function createAuthorizer(
     },
   });
   warnIfCertificatesIgnored(tokens.current);
-  const parse = (text: string) => tokenAuthorizer(text, requiresClientCertificates);
-  const authorizer = new ReplaceableAuthorizer(parse(tokens.current));
-  tokens.onChange((text) => authorizer.replace(parse(text)));
+  const parse = (text: string) => tokenAuthenticator(text, requiresClientCertificates);
+  const authenticator = new ReplaceableAuthenticator(parse(tokens.current));
+  tokens.onChange((text) => authenticator.replace(parse(text)));
   dependencies.onReload(() => tokens.reload());
-  return authorizer;
+  return authenticator;
 }
 
 function checkListenersAreProtected(config: NodeConfig): void {
-  const isProtected = config.tokensFile !== undefined && config.tlsCert !== undefined;
+  const isProtected = config.requiresAuthentication && config.tlsCert !== undefined;
   if (isProtected || config.insecureListen) return;
   const listeners = {
     listen: config.listen,
@@ -89,27 +180,19 @@ interface Watch {
 }
 
 /**
- * Delegates to an authorizer that can be swapped at runtime. Streams authenticate once and are
+ * Delegates to an authenticator that can be swapped at runtime. Streams authenticate once and are
  * re-checked only on a swap, so supporting revocation costs nothing per message.
  */
-class ReplaceableAuthorizer implements Authorizer {
+class ReplaceableAuthenticator implements Authenticator {
   readonly #watches = new Set<Watch>();
-  #current: Authorizer;
+  #current: Authenticator;
 
-  constructor(initial: Authorizer) {
+  constructor(initial: Authenticator) {
     this.#current = initial;
   }
 
-  authenticate(credentials: Credentials): Principal {
+  authenticate(credentials: Credentials): Identity {
     return this.#current.authenticate(credentials);
-  }
-
-  allows(principal: Principal, operation: Operation, resource: Resource): boolean {
-    return this.#current.allows(principal, operation, resource);
-  }
-
-  allowsAny(principal: Principal, operation: Operation, type: ResourceType): boolean {
-    return this.#current.allowsAny(principal, operation, type);
   }
 
   watch(credentials: Credentials, onChanged: () => void): () => void {
@@ -119,7 +202,7 @@ class ReplaceableAuthorizer implements Authorizer {
   }
 
   /** Switches to `next` and notifies the watchers whose principal or roles changed. */
-  replace(next: Authorizer): void {
+  replace(next: Authenticator): void {
     this.#current = next;
     for (const watch of this.#watches) {
       if (this.#lookUpPermissions(watch.credentials) === watch.permissions) continue;

@@ -39,7 +39,7 @@ export function checkClientHost(pem: Buffer, config: NodeConfig): string | undef
 
 /** True if clients with restricted roles hold certificates from the same CA as the nodes. */
 export function isSharedWithClients(config: NodeConfig): boolean {
-  return config.tokensFile !== undefined && config.requiresClientCertificates;
+  return config.requiresAuthentication && config.requiresClientCertificates;
 }
 
 function checkValidity({ certificates }: CertificatePath, nowMs: number): string | undefined {

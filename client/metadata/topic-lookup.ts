@@ -28,7 +28,12 @@ export async function awaitTopic(
   if (metadata.view.topicsByName.get(topic)?.partitions[partition] !== undefined) return;
   const { revision } = await calls.call(
     metadataService.getMetadata,
-    { topics: [topic], minRevision: metadata.view.revision, linearizable: true },
+    {
+      topics: [topic],
+      minRevision: metadata.view.revision,
+      linearizable: true,
+      failIfDenied: true,
+    },
     { timeoutMs, ...(signal === undefined ? {} : { signal }) },
   );
   await calls.awaitRevision(revision, timeoutMs, signal);

@@ -5,6 +5,7 @@ import { type NodeId, topicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { LinkEndpoint, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { decideAcls, decideQuota, decideUser } from '../state/core/access.ts';
 import { decideIntent } from '../state/core/brokers/intents.ts';
 import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
 import { decided } from '../state/core/decision.ts';
@@ -77,6 +78,9 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
       emptyResponse,
     ),
     ...clusterHandlers(options),
+    adminHandler(adminService.alterAcls, decideAcls, (response) => response),
+    adminHandler(adminService.alterUser, decideUser, emptyResponse),
+    adminHandler(adminService.alterQuota, decideQuota, emptyResponse),
   ]);
 }
 

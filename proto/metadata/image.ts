@@ -9,6 +9,7 @@ import type {
   RequestDone,
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
+import type { Acl } from '../model/acls.ts';
 import { allBrokers } from '../model/broker-settings.ts';
 import {
   type ClusterId,
@@ -20,7 +21,9 @@ import {
 } from '../model/ids.ts';
 import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
+import type { Quota } from '../model/quotas.ts';
 import type { TopicSettings } from '../model/topic-settings.ts';
+import type { User } from '../model/users.ts';
 import { PersistentMap } from './persistent-map.ts';
 import { normalizeTopicName } from './topic-name.ts';
 
@@ -45,6 +48,12 @@ export interface MetadataImage {
   /** The first producer ID that has not been allocated (rule B6.1). */
   readonly nextProducerId: ProducerId;
   readonly requests: RequestMemory;
+  /** ACLs by `aclKey`. */
+  readonly acls: PersistentMap<string, Acl>;
+  /** Users by name. */
+  readonly users: PersistentMap<string, User>;
+  /** Quotas by principal, such as `User:shop`. */
+  readonly quotas: PersistentMap<string, Quota>;
 }
 
 /** The latest incarnation (process) of a registered broker. */
@@ -112,6 +121,9 @@ export const emptyImage: MetadataImage = Object.freeze({
   partitionCount: 0,
   leaderlessCount: 0,
   nextProducerId: producerId(0),
+  acls: PersistentMap.empty<string, Acl>(),
+  users: PersistentMap.empty<string, User>(),
+  quotas: PersistentMap.empty<string, Quota>(),
   requests: {
     byId: PersistentMap.empty<string, RememberedRequest>(),
     order: PersistentMap.empty<number, string>(),

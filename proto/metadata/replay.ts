@@ -14,13 +14,16 @@ import type {
   RequestDone,
   TopicCreated,
 } from '../generated/highwater/metadata/v1/records.ts';
+import { aclKey, parseAcl, type UncheckedAcl, validatePrincipal } from '../model/acls.ts';
 import { copyUnpooled } from '../model/buffer-retention.ts';
 import { featureLevels } from '../model/feature-levels.ts';
 import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
+import { hasLimits, type Quota } from '../model/quotas.ts';
 import { readTopicSettings } from '../model/topic-settings.ts';
+import { type User, validateUser } from '../model/users.ts';
 import {
   dropTopic,
   getDraftTopic,
@@ -178,6 +181,15 @@ function replayBody(
       return allocateProducerIds(draft, body.value);
     case 'requestDone':
       return rememberRequest(draft, body.value);
+    case 'aclAdded':
+      return addAcl(draft, body.value);
+    case 'aclRemoved':
+      draft.acls = draft.acls.delete(aclKey(body.value), draft.owner);
+      return undefined;
+    case 'userChanged':
+      return putUser(draft, body.value);
+    case 'quotaChanged':
+      return putQuota(draft, body.value);
   }
 }
 
@@ -413,5 +425,42 @@ function rememberRequest(draft: ImageDraft, value: RequestDone): string | undefi
     if (oldest !== undefined) byId = byId.delete(oldest, owner);
   }
   draft.requests = { byId, order, first, next: requests.next + 1 };
+  return undefined;
+}
+
+function addAcl(draft: ImageDraft, entry: UncheckedAcl): string | undefined {
+  const acl = parseAcl(entry);
+  if (typeof acl === 'string') return acl;
+  draft.acls = draft.acls.set(aclKey(acl), acl, draft.owner);
+  return undefined;
+}
+
+function putUser(draft: ImageDraft, user: User): string | undefined {
+  const error = validateUser(user);
+  if (error !== undefined) return error;
+  const { users, owner } = draft;
+  const { name } = user;
+  // Decoded bytes are views that would retain a whole snapshot.
+  const credentials = user.credentials.map((credential) => ({
+    ...credential,
+    salt: copyUnpooled(credential.salt),
+    storedKey: copyUnpooled(credential.storedKey),
+    serverKey: copyUnpooled(credential.serverKey),
+  }));
+  draft.users =
+    credentials.length === 0
+      ? users.delete(name, owner)
+      : users.set(name, { name, credentials }, owner);
+  return undefined;
+}
+
+function putQuota(draft: ImageDraft, quota: Quota): string | undefined {
+  const { quotas, owner } = draft;
+  const { principal } = quota;
+  const error = validatePrincipal(principal);
+  if (error !== undefined) return error;
+  draft.quotas = hasLimits(quota)
+    ? quotas.set(principal, quota, owner)
+    : quotas.delete(principal, owner);
   return undefined;
 }

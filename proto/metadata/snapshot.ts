@@ -17,6 +17,9 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   for (const [broker, config] of image.brokerConfigs.entries())
     yield record('brokerConfigChanged', { broker, config });
   for (const topic of image.topics.values()) yield* topicRecords(topic);
+  for (const acl of image.acls.values()) yield record('aclAdded', acl);
+  for (const user of image.users.values()) yield record('userChanged', user);
+  for (const quota of image.quotas.values()) yield record('quotaChanged', quota);
   if (nextProducerId > 0) {
     yield record('producerIdsAllocated', { first: producerId(0), count: nextProducerId });
   }

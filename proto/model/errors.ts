@@ -298,6 +298,10 @@ export const errorTable = {
     'PERMISSION_DENIED',
     'The principal is not authorized for this operation.',
   ),
+  UNKNOWN_USER: permanent(
+    'NOT_FOUND',
+    'The user does not exist, or has no credential of this mechanism.',
+  ),
   // Transport
   UNKNOWN_SERVICE: permanent('NOT_FOUND', 'The server has no gRPC service of this name.'),
   OVERLOADED: transient(

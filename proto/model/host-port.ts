@@ -35,3 +35,16 @@ export function isLoopback(host: string): boolean {
 export function isWildcardAddress(host: string): boolean {
   return /^[0:.]+$/.test(host);
 }
+
+const ipv4Address = /^(?:::ffff:)?((?:(?:25[0-5]|(?:2[0-4]|1\d|[1-9]?)\d)(?:\.(?!$)|$)){4})$/i;
+
+/**
+ * Returns the one spelling of an IP address by which it can be compared, or undefined if `host` is
+ * not an address. A dual-stack socket reports its IPv4 clients as `::ffff:10.0.0.1`.
+ */
+export function canonicalIpAddress(host: string): string | undefined {
+  const ipv4 = ipv4Address.exec(host)?.[1];
+  if (ipv4 !== undefined || !/^[\da-f:]{2,39}$/i.test(host)) return ipv4;
+  const url = `http://[${host}]`;
+  return URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : undefined;
+}

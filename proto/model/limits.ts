@@ -170,6 +170,8 @@ export const limits = {
   maxNodeId: 2_147_483_647,
   /** Length of IDs chosen by clients: group, member, client and request IDs. */
   maxClientIdBytes: 255,
+  /** ACLs in a cluster. Users and quotas each have the same limit. */
+  maxAccessEntries: 20_000,
   /** The same as in Kafka. */
   maxTopicNameBytes: 249,
 

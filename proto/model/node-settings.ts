@@ -36,6 +36,7 @@ const matching = (pattern: RegExp, expected: string): SettingType => ({
 });
 
 const credentialPath = matching(/^.*$/s, 'a path');
+const password = matching(/^.*$/s, 'a password');
 const listenAddress = matching(
   /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/,
   'host:port (port 0 picks a free port)',
@@ -201,6 +202,16 @@ const definitions = {
     '',
     'File of bearer tokens, with one "token principal role,role" entry per line.',
   ),
+  'super-user': define(
+    matching(/^[^\p{Cc}:*]{0,255}$/u, 'a user name without : or *'),
+    '',
+    'Name of an administrator that no ACL restricts, whose password is in HIGHWATER_SUPER_USER_PASSWORD. Turns authentication on.',
+  ),
+  'super-user-password': define(
+    password,
+    '',
+    'Password of the super-user. It has no flag, because other local users can read a command line.',
+  ),
   dashboard: define(
     oneOf('auto', 'on', 'off'),
     'auto',
@@ -223,6 +234,9 @@ type SettingName = keyof typeof definitions;
 export const nodeSettings: readonly SettingDefinition[] = Object.entries(definitions).map(
   ([name, definition]) => Object.assign({ name }, definition),
 );
+
+/** The settings that may be given on a command line. */
+export const nodeFlags = nodeSettings.filter(({ type }) => type !== password);
 
 interface QuorumVoter extends Address {
   readonly nodeId: NodeId;
@@ -305,6 +319,8 @@ function toConfig(text: (name: SettingName) => string) {
     tlsCa: path('tls-ca'),
     requiresClientCertificates: text('tls-ca') !== '' && text('tls-client-auth') === 'required',
     tokensFile: path('tokens-file'),
+    superUser: parseSuperUser(text('super-user'), text('super-user-password')),
+    requiresAuthentication: text('tokens-file') !== '' || text('super-user') !== '',
     dashboard: text('dashboard') as 'auto' | 'on' | 'off',
     dashboardReadOnly: text('dashboard-read-only') === 'true',
     insecureListen: text('insecure-listen') === 'true',
@@ -312,11 +328,11 @@ function toConfig(text: (name: SettingName) => string) {
   };
 }
 
-/** The effective settings as clients may see them, without the locations of credentials. */
+/** The effective settings as clients may see them, without credentials or their locations. */
 function describeSettings(text: (name: SettingName) => string): readonly SettingDescription[] {
   return nodeSettings.map(({ name, type, description, default: defaultValue }) => {
     const value = text(name as SettingName);
-    const isHidden = type === credentialPath && value !== '';
+    const isHidden = (type === credentialPath || type === password) && value !== '';
     return {
       name,
       value: isHidden ? '(hidden)' : value,
@@ -324,6 +340,12 @@ function describeSettings(text: (name: SettingName) => string): readonly Setting
       meaning: description,
     };
   });
+}
+
+function parseSuperUser(name: string, secret: string) {
+  if (name === '' && secret === '') return undefined;
+  if (name !== '' && secret !== '') return { name, password: secret };
+  throw invalidConfig('super-user and HIGHWATER_SUPER_USER_PASSWORD must be set together');
 }
 
 function parseQuorum(text: string): readonly QuorumVoter[] {

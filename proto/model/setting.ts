@@ -105,7 +105,9 @@ export function unknownSetting(
   const similar = known.filter((other) => isSimilar(name, other));
   const hint =
     similar.length > 0 ? `did you mean ${similar.join(' or ')}?` : `one of ${known.join(', ')}`;
-  return { name, value, expected: `a known setting; ${hint}` };
+  // The name may be a misspelling of a setting that holds a secret.
+  const shown = /pass|secret/i.test(name) ? '(hidden)' : value;
+  return { name, value: shown, expected: `a known setting; ${hint}` };
 }
 
 export function formatSettingError(error: SettingError): string {

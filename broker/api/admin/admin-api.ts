@@ -78,6 +78,9 @@ const requiredPermission: {
   alterTopic: ({ name }) => ['alter-configs', { kind: 'topic', name }],
   addPartitions: ({ name }) => ['alter', { kind: 'topic', name }],
   alterBroker: () => ['alter-configs', { kind: 'cluster' }],
+  alterAcls: alterCluster,
+  alterUser: alterCluster,
+  alterQuota: () => ['alter-configs', { kind: 'cluster' }],
   drainBroker: alterCluster,
   removeBroker: alterCluster,
   electLeader: alterCluster,
@@ -128,7 +131,9 @@ export class AdminApi {
     if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
     if (hasLevelTwoOptions[kind]?.(request) === true)
       requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
-    return this.#options.controller.change(kind, request, context);
+    return admission.audited(context, kind, request, () =>
+      this.#options.controller.change(kind, request, context),
+    );
   }
 
   /**
@@ -220,7 +225,9 @@ export class AdminApi {
     admission.authorize(context, 'delete', { kind: 'topic', name: request.topic });
     checkNotInternal(request.topic);
     const deadlineMs = responseDeadline(context, clock);
-    return deleteRecords(partitions, request, { clock, deadlineMs, signal: context.signal });
+    return admission.audited(context, 'deleteRecords', request, () =>
+      deleteRecords(partitions, request, { clock, deadlineMs, signal: context.signal }),
+    );
   }
 
   async describeTopic(context: RequestContext, name: string): Promise<TopicDescription> {
@@ -265,7 +272,9 @@ export class AdminApi {
       'describe',
       name === undefined ? { kind: 'cluster' } : { kind: 'topic', name },
     );
-    const replicas = [...this.#storage().replicas()];
+    const replicas = [...this.#storage().replicas()].filter(({ topicId }) =>
+      admission.maySeeTopic(context, metadata.image.topics.get(topicId)?.name ?? ''),
+    );
     if (name === undefined) return usageByTopic(replicas, admission.traffic);
     const topic = topicNamed(metadata.image, name);
     return usageByTopic(
@@ -294,7 +303,10 @@ export class AdminApi {
     stream: ClientStream<EventPage>,
   ): StreamSession<EventSubscription> {
     this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
-    return new EventSession(stream, this.#options);
+    return new EventSession(stream, {
+      ...this.#options,
+      isVisible: (event) => this.#options.admission.maySeeEvent(context, event),
+    });
   }
 
   /** Confirms a miss with the controller, since another broker may just have created the topic. */

@@ -23,6 +23,7 @@ export interface EventSessionOptions {
   readonly controller: ControllerGateway;
   readonly metadata: Pick<MetadataSource, 'isClosed'>;
   readonly clock: Clock;
+  readonly isVisible: (event: EventPage['events'][number]) => boolean;
 }
 
 interface ActiveQuery {
@@ -99,8 +100,9 @@ export class EventSession implements StreamSession<EventSubscription> {
     try {
       const page = await query.cursor.next();
       if (page === undefined) return 'unavailable';
-      if (page.events.length > 0 || (page.isCaughtUp && !query.hasReportedCaughtUp))
-        await this.#send(page);
+      const events = page.events.filter(this.#options.isVisible);
+      if (events.length > 0 || (page.isCaughtUp && !query.hasReportedCaughtUp))
+        await this.#send({ ...page, events });
       query.hasReportedCaughtUp ||= page.isCaughtUp;
       return page.isCaughtUp ? 'caught-up' : 'more';
     } catch (caught) {

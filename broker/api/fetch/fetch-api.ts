@@ -4,8 +4,8 @@ import type { Admission } from '../admission.ts';
 import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   type ClientStream,
-  errorToFailure,
   type Failure,
+  failureToError,
   type RequestContext,
   type StreamSession,
 } from '../request.ts';
@@ -53,8 +53,13 @@ export class FetchApi {
       clock,
     );
     results.forEach(({ topicId, batchBytes, nextOffset }, index) => {
-      const from = request.partitions[index]?.offset ?? nextOffset;
-      if (batchBytes > 0) admission.traffic.recordFetch(topicId, batchBytes, nextOffset - from);
+      const read = request.partitions[index];
+      if (read === undefined || batchBytes === 0) return;
+      // The right to read may have been revoked during the wait.
+      const denial = admission.topicDenial(context, 'read', read);
+      if (denial === undefined)
+        admission.traffic.recordFetch(topicId, batchBytes, nextOffset - read.offset);
+      else results[index] = unreadable(read, denial);
     });
     return results;
   }
@@ -76,16 +81,12 @@ export class FetchApi {
     level: ReadLevel,
     onDenied: DenialPolicy,
   ): PartitionReader | PartitionData {
-    const found = this.#options.partitions.find(read);
-    if (found.kind === 'failed') return unreadable(read, found.failure);
-    try {
-      this.#options.admission.authorize(context, 'read', {
-        kind: 'topic',
-        name: found.topic.name,
-      });
-    } catch (error) {
-      if (onDenied === 'fail-request') throw error;
-      return unreadable(read, errorToFailure(error));
+    const found = this.#options.admission.findPartition(context, 'read', read);
+    if (found.kind === 'failed') {
+      const { failure } = found;
+      if (failure.code === 'PERMISSION_DENIED' && onDenied === 'fail-request')
+        throw failureToError(failure);
+      return unreadable(read, failure);
     }
     const epochFailure = checkLeaderEpoch(this.#options.partitions, read, found.replica);
     if (epochFailure !== undefined) return unreadable(read, epochFailure);

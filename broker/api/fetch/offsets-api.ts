@@ -117,10 +117,9 @@ export class OffsetsApi {
     const { admission, partitions, prover } = this.#options;
     const { topicId, partition } = query;
     try {
-      const found = partitions.find(query);
+      const found = admission.findPartition(lookup.context, 'describe', query);
       if (found.kind === 'failed') return { topicId, partition, failure: found.failure };
       const { topic, replica } = found;
-      admission.authorize(lookup.context, 'describe', { kind: 'topic', name: topic.name });
       const epochFailure = checkLeaderEpoch(partitions, query, replica);
       if (epochFailure !== undefined) return { topicId, partition, failure: epochFailure };
       if (requiresLeader(lookup.level) && !replica.isLeader) {

@@ -46,6 +46,8 @@ export interface MetadataQuery {
   readonly minRevision: Revision;
   /** Waits until this broker has everything that the controllers committed before the request. */
   readonly linearizable: boolean;
+  /** Rejects a query that names a topic which the client may not describe, instead of omitting it. */
+  readonly failIfDenied?: boolean | undefined;
 }
 
 export interface MetadataSubscription {
@@ -69,7 +71,6 @@ export class MetadataApi {
 
   async get(context: RequestContext, query: MetadataQuery): Promise<MetadataUpdate> {
     const { admission, metadata, clock } = this.#options;
-    admission.authorize(context, 'describe', { kind: 'cluster' });
     // The common case does not await, so that its work counts towards the listener's time slice.
     if (query.linearizable || query.minRevision > metadata.image.revision) {
       const deadlineMs = responseDeadline(context, clock);
@@ -80,9 +81,12 @@ export class MetadataApi {
       // A client that timed out has retried. Serving the old attempt would delay the new one.
       context.signal.throwIfAborted();
     }
+    if (query.failIfDenied === true)
+      for (const name of query.topics ?? [])
+        admission.authorize(context, 'describe', { kind: 'topic', name });
     return snapshotUpdate(
       metadata.image,
-      query.topics && new Set(query.topics),
+      visibleTopics(admission, context, query.topics && new Set(query.topics)),
       brokerStatus(metadata),
     );
   }
@@ -92,7 +96,6 @@ export class MetadataApi {
     context: RequestContext,
     stream: ClientStream<MetadataUpdate>,
   ): StreamSession<MetadataSubscription> {
-    this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     return new MetadataSession(context, stream, this.#options);
   }
 }
@@ -108,7 +111,10 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
   readonly #unsent: BudgetAccount;
   readonly #unwatch: () => void;
   readonly #sendSoon: () => void;
-  #filter: TopicFilter;
+  readonly #unwatchGrants: () => void;
+  readonly #admission: Admission;
+  readonly #context: RequestContext;
+  #filter: TopicNames;
   /** The image that the next delta starts from. Undefined if the client needs a snapshot. */
   #baseImage: MetadataImage | undefined;
   #clientRevision = revision(0);
@@ -128,14 +134,22 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
     this.#unsent = admission.unsentMetadata.open(context.connection);
     this.#sendSoon = oncePerTick(context, () => this.#sendUpdate());
     this.#unwatch = metadata.watch(() => this.#schedule());
+    this.#admission = admission;
+    this.#context = context;
+    // A delta would miss the topics that became visible. A revocation ends the stream instead.
+    this.#unwatchGrants = admission.watchGrants(context, () => {
+      this.#baseImage = undefined;
+    });
   }
 
   onRequest(request: MetadataSubscription): void {
     this.#chargeFilter(request.topics ?? []);
     const filter = request.topics && new Set(request.topics);
-    // The client's revision says nothing about topics that it has not been sent yet.
-    const hasAllTopics =
-      !this.#isSubscribed || (this.#baseImage !== undefined && isSubset(filter, this.#filter));
+    // The client's revision says nothing about topics that it has not been sent yet, which
+    // includes those that its rights hid from it on an earlier stream.
+    const hasAllTopics = this.#isSubscribed
+      ? this.#baseImage !== undefined && isSubset(filter, this.#filter)
+      : this.#context.principal.isSuperUser === true;
     const clientImage = hasAllTopics ? this.#metadata.imageAt(request.revision) : undefined;
     // An update may have crossed this request, and the client will apply it. A delta from the older
     // revision would not remove topics that the crossing update added and that are gone by now.
@@ -161,6 +175,7 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
 
   onClose(): void {
     this.#unwatch();
+    this.#unwatchGrants();
     this.#filterBytes.close();
     this.#unsent.close();
     this.#isSubscribed = false;
@@ -190,11 +205,12 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
       status.stale === this.#sentStatus?.stale && status.controller === this.#sentStatus.controller;
     if (!this.#isSubscribed || (isStatusSent && (image === base || isClientAhead))) return;
     if (this.#unsent.connectionUsed >= limits.maxConnectionUpdateBytes) return this.#throttle();
+    const filter = visibleTopics(this.#admission, this.#context, this.#filter);
     // A delta cannot remove partitions from a topic, as recovery from a lost quorum may.
     const update =
       base === undefined || spansQuorumRecovery(base, image)
-        ? snapshotUpdate(image, this.#filter, status)
-        : deltaUpdate(base, image, this.#filter, status);
+        ? snapshotUpdate(image, filter, status)
+        : deltaUpdate(base, image, filter, status);
     // A client that is ahead ignores this image, so it cannot be the base of a delta. That delta
     // would miss topics that the client knows and that were deleted in between.
     this.#baseImage = isClientAhead ? undefined : image;
@@ -228,7 +244,18 @@ function brokerStatus(metadata: MetadataSource): BrokerStatus {
   return { stale: metadata.isStale, controller: metadata.activeController };
 }
 
-function isSubset(subset: TopicFilter, superset: TopicFilter): boolean {
+/** The topics that a client asked for. Undefined selects all. */
+type TopicNames = ReadonlySet<string> | undefined;
+
+function visibleTopics(
+  admission: Admission,
+  context: RequestContext,
+  names: TopicNames,
+): TopicFilter {
+  return (name) => (names?.has(name) ?? true) && admission.maySeeTopic(context, name);
+}
+
+function isSubset(subset: TopicNames, superset: TopicNames): boolean {
   if (superset === undefined) return true;
   return subset !== undefined && [...subset].every((name) => superset.has(name));
 }

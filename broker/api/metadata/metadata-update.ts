@@ -51,8 +51,8 @@ type PartitionMetadata = Pick<
   | 'removing'
 >;
 
-/** The names of the topics to include. Undefined includes all. */
-export type TopicFilter = ReadonlySet<string> | undefined;
+/** Selects the topics to include, by name. */
+export type TopicFilter = (name: string) => boolean;
 
 /** Topics, settings and partitions per chunk. Even with the longest names, it stays below 4 MiB. */
 const maxChunkEntries = 10_000;
@@ -65,7 +65,7 @@ export function snapshotUpdate(
 ): MetadataUpdate {
   const topics: TopicMetadata[] = [];
   for (const topic of image.topics.values())
-    if (matches(topic, filter)) topics.push(topicMetadata(topic, [...topic.partitions.values()]));
+    if (filter(topic.name)) topics.push(topicMetadata(topic, [...topic.partitions.values()]));
   return {
     ...header(image, status),
     isSnapshot: true,
@@ -82,7 +82,7 @@ export function deltaUpdate(
   filter: TopicFilter,
   status: BrokerStatus,
 ): MetadataUpdate {
-  const delta = deltaBetween(before, image, (topic) => matches(topic, filter));
+  const delta = deltaBetween(before, image, (topic) => filter(topic.name));
   return {
     ...header(image, status),
     isSnapshot: false,
@@ -133,10 +133,6 @@ export function estimateUpdateBytes({ topics, brokers, deletedTopics }: Metadata
 
 function header({ revision, clusterId, featureLevel }: MetadataImage, status: BrokerStatus) {
   return { ...status, revision, featureLevel, clusterId: clusterId ?? '', isContinued: false };
-}
-
-function matches(topic: TopicImage, filter: TopicFilter): boolean {
-  return filter === undefined || filter.has(topic.name);
 }
 
 function brokerMetadata(broker: BrokerImage): BrokerMetadata {

@@ -34,7 +34,7 @@ import type {
   ProduceResponse,
   WriteResult,
 } from '../produce/produce-request.ts';
-import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import { createFailure, type Failure, type RequestContext } from '../request.ts';
 import { type FetchedPartition, type PartitionRecords, RecordDecoder } from './record-decoder.ts';
 
 /** Sends authorized requests to other brokers. Results are in request order. */
@@ -186,12 +186,9 @@ export class PlainRecordsApi {
       const topic = canForward && mayForward(part) ? lookUpTopic(metadata.image, part) : undefined;
       const leader = topic?.partitions.get(part.partition)?.leader ?? nodeId;
       if (topic === undefined || leader === nodeId) return add(nodeId, part, index);
-      try {
-        admission.authorize(context, operation, { kind: 'topic', name: topic.name });
-        add(leader, { ...part, topicId: topic.topicId, topic: '' }, index);
-      } catch (caught) {
-        add(errorToFailure(caught), part, index);
-      }
+      const denial = admission.topicDenial(context, operation, part);
+      if (denial === undefined) add(leader, { ...part, topicId: topic.topicId, topic: '' }, index);
+      else add(denial, part, index);
     });
     return routes;
   }

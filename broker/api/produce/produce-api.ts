@@ -19,7 +19,7 @@ import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
-import type { Principal } from '../../security/authorizer.ts';
+import type { Principal } from '../../security/authenticator.ts';
 import type { Admission, PendingWrites } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import {
@@ -154,9 +154,8 @@ export class ProduceApi {
     request: AwaitStoredRequest,
   ): Promise<AwaitStoredResult> {
     const { admission, partitions, clock } = this.#options;
-    const found = partitions.find(request);
+    const found = admission.findPartition(context, 'write', request);
     if (found.kind === 'failed') throw failureToError(found.failure);
-    admission.authorize(context, 'write', { kind: 'topic', name: found.topic.name });
     const pending = admission.openPendingWrites(context);
     try {
       return await awaitStored(found.replica, request, clock, { signal: context.signal, pending });
@@ -254,7 +253,7 @@ export class ProduceApi {
       let { topicId } = write;
       let failure: Failure | undefined;
       try {
-        const found = this.#options.partitions.find(write);
+        const found = this.#options.admission.findPartition(plan.writer, 'write', write);
         if (found.kind === 'failed') failure = found.failure;
         else {
           const appended = this.#append(plan, found, write, plan.nextIndex);
@@ -310,7 +309,6 @@ export class ProduceApi {
     const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
-    admission.authorize(plan.writer, 'write', { kind: 'topic', name: topic.name });
     checkNotInternal(topic.name);
     const epochFailure = checkLeaderEpoch(partitions, write, replica);
     if (epochFailure !== undefined) return epochFailure;

@@ -51,7 +51,7 @@ function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi):
   });
 }
 
-function registerAdminService(router: MethodRouter, { admin }: BrokerApi): void {
+function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi): void {
   const registerChange = <Kind extends AdminChangeKind>(
     kind: Kind,
     method: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>,
@@ -69,6 +69,16 @@ function registerAdminService(router: MethodRouter, { admin }: BrokerApi): void 
   registerChange('changeVoter', adminService.changeVoter);
   registerChange('transferController', adminService.transferController);
   registerChange('finaliseFeatures', adminService.finaliseFeatures);
+  registerChange('alterAcls', adminService.alterAcls);
+  registerChange('alterUser', adminService.alterUser);
+  registerChange('alterQuota', adminService.alterQuota);
+  router.unary(adminService.listAcls, (context, filter) => access.listAcls(context, filter));
+  router.unary(adminService.listUsers, async (context) => ({
+    users: await access.listUsers(context),
+  }));
+  router.unary(adminService.listQuotas, async (context) => ({
+    quotas: await access.listQuotas(context),
+  }));
   router.unary(adminService.deleteRecords, (context, request) =>
     admin.deleteRecords(context, request),
   );

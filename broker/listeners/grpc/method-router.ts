@@ -52,14 +52,17 @@ export class MethodRouter {
     binding: StreamBinding<WireRequest, NoInfer<WireResponse>, Request, Response>,
   ): void {
     this.#registry.stream(method, (stream, call) => {
-      const session = binding.open(this.#admission.admit(this.#accept(call)), {
+      const context = this.#admission.admit(this.#accept(call));
+      const session = binding.open(context, {
         send: (response, onSent) => stream.send(binding.encode(response), onSent),
         pause: () => stream.pause(),
         resume: () => stream.resume(),
         end: () => stream.end(),
         cancel: (error) => stream.cancel(error),
       });
-      const unwatch = this.#admission.watchPermissions(call, (error) => stream.cancel(error));
+      const unwatch = this.#admission.watchPermissions(context, call, (error) =>
+        stream.cancel(error),
+      );
       return {
         onMessage(message) {
           const request = binding.decode(message);
@@ -69,7 +72,7 @@ export class MethodRouter {
         onStopping: () => session.onStopping?.(),
         onDrain: () => session.onDrain(),
         onClose() {
-          unwatch?.();
+          unwatch();
           session.onClose();
         },
       };

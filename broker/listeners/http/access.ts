@@ -8,14 +8,11 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
+import { formatHostPort, isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import {
-  type Authorizer,
-  type Credentials,
-  describeDenial,
-  type Principal,
-} from '../../security/authorizer.ts';
+import type { SeriesFilter } from '../../observability/metrics/registry.ts';
+import { AccessControl } from '../../security/access-control.ts';
+import { type Credentials, type Principal, permissionsKey } from '../../security/authenticator.ts';
 import { verifiedSubject } from './http-server.ts';
 
 export type ConsoleAccess =
@@ -24,7 +21,7 @@ export type ConsoleAccess =
 
 export function consoleAccess(config: NodeConfig): ConsoleAccess {
   const { dashboard, httpListen, insecureListen } = config;
-  const requiresToken = config.tokensFile !== undefined;
+  const requiresToken = config.requiresAuthentication;
   if (dashboard === 'off')
     return { kind: 'off', reason: 'the web console is disabled by dashboard=off' };
   // Exposing the console is opt-in: it does not require client certificates, and without TLS it
@@ -40,17 +37,24 @@ export function consoleAccess(config: NodeConfig): ConsoleAccess {
 /** Throws unless the request may use the console's API. */
 export function checkConsoleRequest(
   config: NodeConfig,
-  authorizer: Authorizer,
-  { headers }: IncomingMessage,
-): void {
-  const access = consoleAccess(config);
-  if (access.kind === 'off') throw new HighwaterError('PERMISSION_DENIED', access.reason);
-  if (!access.requiresToken && !isExternalHostOfNode(headers.host, config))
+  access: AccessControl,
+  request: IncomingMessage,
+): Principal {
+  const { headers } = request;
+  const availability = consoleAccess(config);
+  if (availability.kind === 'off')
+    throw new HighwaterError('PERMISSION_DENIED', availability.reason);
+  if (!availability.requiresToken && !isExternalHostOfNode(headers.host, config))
     requireLoopbackHost(headers.host);
   rejectOtherSites(headers);
+  if (lacksRequiredCertificate(config, request))
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      'the web console needs a client certificate, because tls-client-auth is required; set super-user or tokens-file to sign in instead',
+    );
   // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
   // a token can be forwarded.
-  authorizeRead(authorizer, headers);
+  return admit(access, request);
 }
 
 /**
@@ -66,41 +70,74 @@ export function rejectOtherSites({ 'sec-fetch-site': site }: IncomingHttpHeaders
 }
 
 /**
- * Where client certificates are the only protection, a user needs one to read records. The brokers
+ * Where client certificates are the only protection, a user needs one to see any name. The brokers
  * cannot check this, because the console connects to them with the node's certificate.
  */
-export function checkRecordAccess(config: NodeConfig, request: IncomingMessage): void {
-  if (!config.requiresClientCertificates || config.tokensFile !== undefined) return;
-  if (verifiedSubject(request) === undefined)
-    throw new HighwaterError(
-      'PERMISSION_DENIED',
-      'reading records needs a client certificate, because tls-client-auth is required; set tokens-file to sign in with a token instead',
-    );
+function lacksRequiredCertificate(config: NodeConfig, request: IncomingMessage): boolean {
+  return (
+    config.requiresClientCertificates &&
+    !config.requiresAuthentication &&
+    verifiedSubject(request) === undefined
+  );
 }
 
-/** Returns the access check for `/metrics`, which needs one because it exposes topic names. */
+/** The series that one client may see. Views with the same key are equal. */
+export interface MetricsView {
+  readonly key: string;
+  readonly isVisible: SeriesFilter;
+}
+
+/** The metric labels whose values are the names of resources. */
+const resourceLabels = [
+  ['topic', 'topic'],
+  ['group', 'group'],
+  ['transactional_id', 'transactional-id'],
+  ['lock', 'lock'],
+] as const;
+
+/** Returns the access check for `/metrics`, which hides the resources that a client may not describe. */
 export function metricsAccessCheck(
   config: NodeConfig,
-  authorizer: Authorizer,
-): (request: IncomingMessage) => void {
+  access: AccessControl,
+): (request: IncomingMessage) => MetricsView {
   // On other addresses, scrapers use host names that the node does not know.
-  const checksHost = isLoopback(config.httpListen.host) && config.tokensFile === undefined;
+  const checksHost = isLoopback(config.httpListen.host) && !config.requiresAuthentication;
   return (request) => {
     if (checksHost) requireLoopbackHost(request.headers.host);
-    authorizeRead(authorizer, request.headers, verifiedSubject(request));
+    const principal = admit(access, request, verifiedSubject(request));
+    const seesNames = !lacksRequiredCertificate(config, request);
+    return {
+      key: seesNames ? `${principal.host} ${permissionsKey(principal)}` : '',
+      isVisible: (labels) =>
+        resourceLabels.every(
+          ([label, kind]) =>
+            labels[label] === undefined ||
+            (seesNames &&
+              access.authorizer.allows(principal, 'describe', {
+                kind,
+                name: String(labels[label]),
+              })),
+        ),
+    };
   };
 }
 
-/** Throws UNAUTHENTICATED or PERMISSION_DENIED unless the client may read cluster metadata. */
-export function authorizeRead(
-  authorizer: Authorizer,
-  headers: IncomingHttpHeaders,
+/** Throws UNAUTHENTICATED or PERMISSION_DENIED unless the client may describe the cluster. */
+function admit(
+  access: AccessControl,
+  { headers, socket }: IncomingMessage,
   certificateSubject?: string,
 ): Principal {
-  const principal = authorizer.authenticate(httpCredentials(headers, certificateSubject));
-  if (authorizer.allows(principal, 'describe', { kind: 'cluster' })) return principal;
-  const denial = describeDenial(principal, 'describe', { kind: 'cluster' });
-  throw new HighwaterError('PERMISSION_DENIED', denial.message, denial);
+  const connection = formatHostPort({
+    host: socket.remoteAddress ?? '',
+    port: socket.remotePort ?? 0,
+  });
+  const principal = access.authenticate(httpCredentials(headers, certificateSubject), connection);
+  if (access.authorizer.allows(principal, 'describe', { kind: 'cluster' })) return principal;
+  const { code, message, facts } = access.authorizer.deny(principal, 'describe', {
+    kind: 'cluster',
+  });
+  throw new HighwaterError(code, message, { facts });
 }
 
 export function httpCredentials(
@@ -167,7 +204,7 @@ export function readOnlyReason(
   if (config.dashboardReadOnly)
     return 'the web console is read-only because dashboard-read-only is set';
   if (certificateSubject !== undefined) return undefined;
-  const hasTokens = config.tokensFile !== undefined;
+  const hasTokens = config.requiresAuthentication;
   const isLocal = isLoopback(config.httpListen.host);
   if (config.requiresClientCertificates && !(isLocal && hasTokens))
     return 'the web console is read-only without a client certificate, because tls-client-auth is required';

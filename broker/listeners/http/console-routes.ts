@@ -7,19 +7,18 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClientPool } from '../../observability/console/client-pool.ts';
 import type { ConsoleClient } from '../../observability/console/console-client.ts';
 import { createGroupsReader, readGroups } from '../../observability/console/group-pages.ts';
-import type { LiveFeed } from '../../observability/console/live-feed.ts';
+import type { LiveFeed, Viewer } from '../../observability/console/live-feed.ts';
 import { actions, type Operation, queries } from '../../observability/console/operations.ts';
 import {
   createRecordPageReader,
   parseRecordsQuery,
 } from '../../observability/console/record-pages.ts';
 import { RequestFields } from '../../observability/console/request-fields.ts';
-import type { Authorizer } from '../../security/authorizer.ts';
-import { parseBearerToken } from '../../security/token-authorizer.ts';
+import { AccessControl } from '../../security/access-control.ts';
+import type { Principal } from '../../security/authenticator.ts';
+import { parseBearerToken } from '../../security/token-authenticator.ts';
 import {
-  authorizeRead,
   checkConsoleRequest,
-  checkRecordAccess,
   consoleAccess,
   httpCredentials,
   readOnlyReason,
@@ -45,32 +44,34 @@ import { sendConsoleFile } from './static-files.ts';
 export interface ConsoleRoutesOptions {
   readonly config: NodeConfig;
   readonly clock: Clock;
-  readonly authorizer: Authorizer;
+  readonly access: AccessControl;
   readonly feed: LiveFeed;
   readonly clients: ClientPool;
 }
 
-/** The routes that return the contents of records. */
-const recordPaths = ['/api/records', '/api/value'];
+type ApiHandler = (
+  request: IncomingMessage,
+  response: ServerResponse,
+  principal: Principal,
+) => ReturnType<HttpHandler>;
+
 const maxFormBytes = 1024 * 1024;
 const maxOperations = 16;
 const operationTimeoutMs = 6_000;
 
 export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {
-  const { config, clock, authorizer, clients } = options;
-  const access = consoleAccess(config);
+  const { config, clock, access, clients } = options;
+  const availability = consoleAccess(config);
   for (const path of ['/', '/dashboard/'])
     server.route(path, (request, response) => {
-      if (access.kind === 'off') sendText(response, 404, `${access.reason}\n`);
+      if (availability.kind === 'off') sendText(response, 404, `${availability.reason}\n`);
       else sendConsoleFile(requestPath(request), request, response);
     });
 
-  const apiRoute = (path: string, handler: HttpHandler): void =>
+  const apiRoute = (path: string, handler: ApiHandler): void =>
     server.route(path, async (request, response) => {
       try {
-        checkConsoleRequest(config, authorizer, request);
-        if (recordPaths.includes(path)) checkRecordAccess(config, request);
-        await handler(request, response);
+        await handler(request, response, checkConsoleRequest(config, access, request));
       } catch (caught) {
         sendJsonError(response, caught);
       }
@@ -92,14 +93,18 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
       if (reason !== undefined) throw new HighwaterError('PERMISSION_DENIED', reason);
       return handlerFor(action)(request, response);
     });
-  apiRoute('/api/session', (request, response) =>
+  apiRoute('/api/session', (request, response, principal) =>
     sendJson(response, 200, {
-      principal: authorizeRead(authorizer, request.headers).name,
+      principal: principal.name,
       readOnlyReason: readOnlyReason(config, verifiedSubject(request)) ?? null,
     } satisfies SessionResponse),
   );
-  apiRoute('/api/usage', (_request, response) => sendJson(response, 200, options.feed.usage()));
-  apiRoute('/api/live', (request, response) => streamFeed(options, request, response));
+  apiRoute('/api/usage', (_request, response, principal) =>
+    sendJson(response, 200, options.feed.usage(viewerOf(access, principal))),
+  );
+  apiRoute('/api/live', (request, response, principal) =>
+    streamFeed(options, principal, request, response),
+  );
   apiRoute('/api/records', async (request, response) => {
     const signal = closeSignal(response);
     const client = await clientFor(request);
@@ -175,9 +180,17 @@ async function readForm(request: AsyncIterable<Buffer>): Promise<URLSearchParams
   return new URLSearchParams(Buffer.concat(chunks).toString());
 }
 
+function viewerOf({ authorizer }: AccessControl, principal: Principal): Viewer {
+  return {
+    mayDescribe: (resource) => authorizer.allows(principal, 'describe', resource),
+    maySeeEvent: (event) => authorizer.maySeeEvent(principal, event),
+  };
+}
+
 /** Streams server-sent events until the browser disconnects or its permissions change. */
 function streamFeed(
-  { feed, authorizer }: ConsoleRoutesOptions,
+  { feed, access }: ConsoleRoutesOptions,
+  principal: Principal,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
@@ -193,10 +206,12 @@ function streamFeed(
   });
   // A HEAD response is only sent when it ends, which a subscribed stream never does.
   if (request.method === 'HEAD') return void response.end();
-  const unsubscribe = feed.subscribe(response);
-  const unwatch = authorizer.watch?.(httpCredentials(request.headers), () => response.destroy());
+  const unsubscribe = feed.subscribe(response, viewerOf(access, principal));
+  const unwatch = access.watch(principal, httpCredentials(request.headers), () =>
+    response.destroy(),
+  );
   request.once('close', () => {
-    unwatch?.();
+    unwatch();
     unsubscribe();
   });
 }

@@ -5,6 +5,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { MetricsRegistry } from '../../observability/metrics/registry.ts';
 import type { NodeReadiness } from '../../observability/readiness.ts';
+import type { MetricsView } from './access.ts';
 import type { HttpServer } from './http-server.ts';
 import { sendText, toHttpStatus } from './responses.ts';
 
@@ -33,17 +34,18 @@ export function serveMetrics(
   server: HttpServer,
   registry: MetricsRegistry,
   clock: Clock,
-  checkAccess: (request: IncomingMessage) => void,
+  checkAccess: (request: IncomingMessage) => MetricsView,
 ): void {
   const scrape = coalesceScrapes(registry, clock);
   server.route('/metrics', async (request, response) => {
+    let view: MetricsView;
     try {
-      checkAccess(request);
+      view = checkAccess(request);
     } catch (caught) {
       const error = HighwaterError.from(caught);
       return sendText(response, toHttpStatus(error), `${error.message}\n`);
     }
-    const text = await scrape();
+    const text = await scrape(view);
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
       .end(text);
@@ -51,17 +53,23 @@ export function serveMetrics(
 }
 
 /**
- * Shares one scrape among all requests that arrive in the same event-loop tick. A scrape visits
+ * Shares one scrape among all requests for a view that arrive in the same event-loop tick. A scrape visits
  * every partition, and Node delivers requests back to back without running timers, so hundreds in a
  * row would delay heartbeats until the broker's lease expired.
  */
-function coalesceScrapes(registry: MetricsRegistry, clock: Clock): () => Promise<string> {
-  let next: Promise<string> | undefined;
-  return () => {
-    next ??= yieldToEventLoop(clock).then(() => {
-      next = undefined;
-      return registry.render();
-    });
+function coalesceScrapes(
+  registry: MetricsRegistry,
+  clock: Clock,
+): (view: MetricsView) => Promise<string> {
+  const pending = new Map<string, Promise<string>>();
+  return ({ key, isVisible }) => {
+    const next =
+      pending.get(key) ??
+      yieldToEventLoop(clock).then(() => {
+        pending.delete(key);
+        return registry.render(isVisible);
+      });
+    pending.set(key, next);
     return next;
   };
 }

@@ -65,6 +65,21 @@ export class ClusterRows {
     };
   }
 
+  /** Removes the rows of hidden topics from a message. Returns the same message if none is hidden. */
+  restrict(message: StateMessage, isVisible: (topic: string) => boolean): StateMessage {
+    const hidden = new Set<number>();
+    this.#image?.topics.forEach(({ topicId, name }) => {
+      if (!isVisible(name)) hidden.add(this.#getHandle(topicId));
+    });
+    if (hidden.size === 0) return message;
+    return {
+      ...message,
+      topics: message.topics.filter(({ handle }) => !hidden.has(handle)),
+      partitions: message.partitions.filter(({ topic }) => !hidden.has(topic)),
+      replicas: message.replicas.filter(([topic]) => !hidden.has(topic)),
+    };
+  }
+
   #changes(
     before: MetadataImage,
     after: MetadataImage,

@@ -1,12 +1,19 @@
 /**
  * Pushes cluster state to browsers as server-sent events. A few times a second, the changes are
- * encoded once and sent to every subscriber. With no subscribers, the feed does no work.
+ * computed once, and each subscriber is sent those that it may see.
+ * With no subscribers, the feed does no work.
  */
-import type { FeedMessage, StateMessage, UsageResponse } from '../../../proto/console/messages.ts';
+import type {
+  EventRow,
+  FeedMessage,
+  StateMessage,
+  UsageResponse,
+} from '../../../proto/console/messages.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
+import type { Resource } from '../../security/authorizer.ts';
 import type { ClusterStatus } from '../node-view.ts';
 import { ClusterRows, type ClusterSample, usageRows } from './cluster-rows.ts';
 import type { EventFollower } from './event-follower.ts';
@@ -31,6 +38,12 @@ export interface FeedSink {
   destroy(): void;
 }
 
+/** What the user behind a browser may see. */
+export interface Viewer {
+  mayDescribe(resource: Resource): boolean;
+  maySeeEvent(event: EventRow): boolean;
+}
+
 const maxClients = 32;
 const tickMs = 250;
 /** After an update with more rows than this, the next tick comes twice as late. */
@@ -45,7 +58,9 @@ const stallTimeoutMs = 30_000;
 
 export class LiveFeed {
   readonly #options: LiveFeedOptions;
-  readonly #clients = new Set<FeedClient>();
+  readonly #clients = new Map<FeedClient, Viewer>();
+  /** The ACLs at the last tick. Undefined while the metadata is stale, as it is during start-up. */
+  #acls: MetadataImage['acls'] | undefined;
   #rows = new ClusterRows();
   #timer: Timer | undefined;
 
@@ -58,14 +73,20 @@ export class LiveFeed {
   }
 
   /** Reuses the feed's telemetry, so it is empty unless a browser is subscribed. */
-  usage(): UsageResponse {
-    return { brokers: usageRows(this.#sample()) };
+  usage(viewer: Viewer): UsageResponse {
+    const brokers = usageRows(this.#sample()).map((broker) => ({
+      ...broker,
+      topics: broker.topics.filter(({ topic }) =>
+        viewer.mayDescribe({ kind: 'topic', name: topic }),
+      ),
+    }));
+    return { brokers };
   }
 
   /** Adds a browser and returns a function that removes it. */
-  subscribe(sink: FeedSink): () => void {
+  subscribe(sink: FeedSink, viewer: Viewer): () => void {
     const client = new FeedClient(sink);
-    this.#clients.add(client);
+    this.#clients.set(client, viewer);
     const { nodeId } = this.#options;
     const clusterId = this.#options.view().image.clusterId ?? '';
     client.send(encodeEvent({ kind: 'hello', node: nodeId, clusterId }));
@@ -77,7 +98,7 @@ export class LiveFeed {
   }
 
   close(): void {
-    for (const client of this.#clients) client.end();
+    for (const client of this.#clients.keys()) client.end();
     this.#clients.clear();
     this.#stop();
   }
@@ -94,6 +115,7 @@ export class LiveFeed {
     const sample = this.#sample();
     const { image } = sample;
     const delta = this.#rows.delta(sample);
+    this.#applyAcls(sample);
     this.#broadcast(sample, delta);
     telemetry.poll(peerAddresses(image));
     void events.poll();
@@ -109,18 +131,40 @@ export class LiveFeed {
   #broadcast(sample: ClusterSample, delta: StateMessage): void {
     const { events } = this.#options;
     const newEvents = events.take();
-    const changes = [encodeEvent(delta)];
-    if (newEvents.length > 0) changes.push(encodeEvent({ kind: 'events', events: newEvents }));
-    let snapshot: string[] | undefined;
-    const encodeSnapshot = (): string[] => {
-      snapshot ??= [
-        encodeEvent(this.#rows.snapshot(sample)),
-        encodeEvent({ kind: 'events', events: events.recent }),
-      ];
-      return snapshot;
+    let snapshot: StateMessage | undefined;
+    // Viewers from whom nothing is hidden share the encoded text.
+    const encoded = new Map<StateMessage, string>();
+    const encode = (viewer: Viewer, state: StateMessage, rows: readonly EventRow[]): string[] => {
+      const shown = this.#rows.restrict(state, (name) =>
+        viewer.mayDescribe({ kind: 'topic', name }),
+      );
+      const text = encoded.get(shown) ?? encodeEvent(shown);
+      encoded.set(shown, text);
+      const visible = rows.filter((event) => viewer.maySeeEvent(event));
+      return visible.length > 0 || state === snapshot
+        ? [text, encodeEvent({ kind: 'events', events: visible })]
+        : [text];
     };
-    for (const client of this.#clients)
-      if (client.isWritable(sample.nowMs)) client.update(changes, encodeSnapshot);
+    for (const [client, viewer] of this.#clients) {
+      if (!client.isWritable(sample.nowMs)) continue;
+      client.update(encode(viewer, delta, newEvents), () => {
+        snapshot ??= this.#rows.snapshot(sample);
+        return encode(viewer, snapshot, events.recent);
+      });
+    }
+  }
+
+  /** After a change of ACLs, a viewer needs the topics that it could not see before, or has lost access. */
+  #applyAcls({ image, isStale }: ClusterSample): void {
+    const acls = isStale ? undefined : image.acls;
+    if (acls === this.#acls) return;
+    this.#acls = acls;
+    for (const [client, viewer] of this.#clients) {
+      client.requireSnapshot();
+      if (viewer.mayDescribe({ kind: 'cluster' })) continue;
+      this.#clients.delete(client);
+      client.end();
+    }
   }
 
   #sample(): ClusterSample {
@@ -174,6 +218,10 @@ export class FeedClient {
   update(changes: readonly string[], snapshot: () => readonly string[]): void {
     for (const text of this.#needsSnapshot ? snapshot() : changes) this.send(text);
     this.#needsSnapshot = false;
+  }
+
+  requireSnapshot(): void {
+    this.#needsSnapshot = true;
   }
 
   send(text: string): void {

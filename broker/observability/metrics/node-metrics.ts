@@ -41,8 +41,24 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addMaintenanceCounters(registry, node);
   addTopicMetrics(registry, node);
   addGroupMetrics(registry, node, peers);
+  addAuditCounters(registry, node);
   addProcessMetrics(registry);
   return registry;
+}
+
+function addAuditCounters(registry: MetricsRegistry, node: NodeView): void {
+  const samples = (key: 'total' | 'dropped') => () =>
+    Array.from(node.auditCounts, ([kind, counts]) => [{ kind }, counts[key]] as const);
+  registry.counter(
+    'highwater_audit_events_total',
+    'Logins, denials and administrative changes, by kind.',
+    samples('total'),
+  );
+  registry.counter(
+    'highwater_audit_events_dropped_total',
+    'Audit events that were not logged because of the rate limit, by kind.',
+    samples('dropped'),
+  );
 }
 
 function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {

@@ -5,6 +5,9 @@
  */
 export type Labels = Readonly<Record<string, string | number>>;
 
+/** Selects the series that a client may see. */
+export type SeriesFilter = (labels: Labels) => boolean;
+
 export type Sample<Value = number> = readonly [Labels, Value];
 
 /** Returns one value, or one per label set. An asynchronous reader must limit its own time. */
@@ -21,7 +24,7 @@ interface Metric {
   readonly name: string;
   readonly kind: 'counter' | 'gauge' | 'histogram';
   readonly help: string;
-  lines(): string[] | Promise<string[]>;
+  lines(isVisible: SeriesFilter): string[] | Promise<string[]>;
 }
 
 export class MetricsRegistry {
@@ -30,17 +33,30 @@ export class MetricsRegistry {
   readonly #cacheResets: (() => void)[] = [];
 
   counter(name: string, help: string, samples: GaugeSamples): void {
-    this.#add({ name, kind: 'counter', help, lines: () => sampleLines(name, samples) });
+    this.#add({
+      name,
+      kind: 'counter',
+      help,
+      lines: (isVisible) => sampleLines(name, samples, isVisible),
+    });
   }
 
   /** `counts` has one more entry than `bounds`, for the `+Inf` bucket. */
   histogram(name: string, help: string, read: () => readonly Sample<HistogramData>[]): void {
-    const lines = (): string[] => read().flatMap((sample) => histogramLines(name, sample));
+    const lines = (isVisible: SeriesFilter): string[] =>
+      read()
+        .filter(([labels]) => isVisible(labels))
+        .flatMap((sample) => histogramLines(name, sample));
     this.#add({ name, kind: 'histogram', help, lines });
   }
 
   gauge(name: string, help: string, samples: GaugeSamples): void {
-    this.#add({ name, kind: 'gauge', help, lines: () => sampleLines(name, samples) });
+    this.#add({
+      name,
+      kind: 'gauge',
+      help,
+      lines: (isVisible) => sampleLines(name, samples, isVisible),
+    });
   }
 
   /**
@@ -59,12 +75,12 @@ export class MetricsRegistry {
   }
 
   /** Renders all metrics in registration order. */
-  async render(): Promise<string> {
+  async render(isVisible: SeriesFilter = () => true): Promise<string> {
     const blocks = Array.from(this.#metrics.values(), async (metric) =>
       [
         `# HELP ${metric.name} ${metric.help}`,
         `# TYPE ${metric.name} ${metric.kind}`,
-        ...(await metric.lines()),
+        ...(await metric.lines(isVisible)),
       ].join('\n'),
     );
     for (const reset of this.#cacheResets) reset();
@@ -91,10 +107,16 @@ export class MetricsRegistry {
   }
 }
 
-async function sampleLines(name: string, samples: GaugeSamples): Promise<string[]> {
+async function sampleLines(
+  name: string,
+  samples: GaugeSamples,
+  isVisible: SeriesFilter,
+): Promise<string[]> {
   const read = await samples();
   if (typeof read === 'number') return [`${name} ${read}`];
-  return read.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
+  return read
+    .filter(([labels]) => isVisible(labels))
+    .map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
 }
 
 function histogramLines(

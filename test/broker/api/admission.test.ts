@@ -1,5 +1,4 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
@@ -117,7 +116,7 @@ describe('API authorization', () => {
       await commit();
       const rpc = apiFixture({
         partitions: singlePartition(driver),
-        authorizer: tokenAuthorizer(`wrong bert ${wrongRole}`),
+        tokens: `wrong bert ${wrongRole}`,
       });
       const channel = await rpc.start();
       const reply = send(channel, { authorization: 'Bearer wrong' });

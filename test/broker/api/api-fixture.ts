@@ -15,7 +15,10 @@ import type { GroupCoordinator } from '../../../broker/coordinator/group/group-c
 import { registerGrpcServices } from '../../../broker/listeners/grpc/grpc-listener.ts';
 import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { Partition } from '../../../broker/replication/partition.ts';
-import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
+import { AccessControl } from '../../../broker/security/access-control.ts';
+import { AuditLog } from '../../../broker/security/audit-log.ts';
+import { openAuthenticator } from '../../../broker/security/authenticator.ts';
+import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { RecentImages } from '../../../proto/metadata/recent-images.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
@@ -29,15 +32,23 @@ import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export type ApiOverrides = Partial<Omit<BrokerApiOptions, 'controller'>> & {
   readonly controller?: Partial<ControllerGateway>;
+  /** The text of a tokens file. Turns authentication on. */
+  readonly tokens?: string;
 };
 
 export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverrides = {}): void {
+  const { tokens, metadata = new FakeMetadata() } = overrides;
+  const authenticator = tokens === undefined ? openAuthenticator : tokenAuthenticator(tokens);
   const api = createBrokerApi({
     nodeId: nodeId(1),
     clock,
-    authorizer: allowAllAuthorizer,
+    access: new AccessControl(
+      authenticator,
+      () => metadata.image,
+      new AuditLog(silentLogger, clock),
+    ),
     traffic: new TrafficStats(),
-    metadata: new FakeMetadata(),
+    metadata,
     partitions: hostedPartitions(
       nodeId(1),
       () => emptyImage,

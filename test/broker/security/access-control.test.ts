@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import { createAuthorizer } from '../../../broker/security/access-control.ts';
+import { createAuthenticator } from '../../../broker/security/access-control.ts';
 import { connect } from '../../../client/connect.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
@@ -17,18 +17,18 @@ import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { endOf, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { singleNodeConfig } from '../main/single-node.ts';
 
-/** Creates an authorizer. Returns its log events and a call that presents no credentials. */
+/** Creates an authenticator. Returns its log events and a call that presents no credentials. */
 function setUp(clientAuth: 'none' | 'required', tokens: string) {
   const settings = { 'tls-ca': 'ca.pem', 'tls-client-auth': clientAuth, 'tokens-file': 'tokens' };
   const lines: LogLine[] = [];
   const machine = { logger: recordingLogger(lines), readText: () => tokens, onReload() {} };
-  const authorizer = createAuthorizer(createNodeConfig(settings), machine);
+  const authenticator = createAuthenticator(createNodeConfig(settings), machine);
   const authenticateAnonymously = () =>
-    authorizer.authenticate({ headers: {}, certificateSubject: undefined });
+    authenticator.authenticate({ headers: {}, certificateSubject: undefined });
   return { events: lines.map(({ event }) => event), authenticateAnonymously };
 }
 
-describe('createAuthorizer', () => {
+describe('createAuthenticator', () => {
   it('warns that cert: entries have no effect when TLS client authentication is off', () => {
     const certificate = 'cert:CN=anna anna admin';
     const none = setUp('none', certificate);
@@ -45,7 +45,7 @@ describe('createAuthorizer', () => {
   it('does not treat a host name that starts with 127. as loopback', () => {
     const machine = { logger: recordingLogger([]), readText: () => '', onReload() {} };
     const listening = (listen: string) => () =>
-      createAuthorizer(singleNodeConfig('data', { listen }), machine);
+      createAuthenticator(singleNodeConfig('data', { listen }), machine);
     expect(listening('127.rack-4.example.org:9092')).toThrow(
       'listen: a non-loopback address requires',
     );

@@ -3,6 +3,7 @@ import { type Reader, Writer, applyBrand, beginNested, beginPacked, checkEnd, ch
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../model/offset.ts';
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
+import { AlterAclsRequest, AlterAclsResponse, AlterQuotaRequest, AlterQuotaResponse, AlterUserRequest, AlterUserResponse, ListAclsRequest, ListAclsResponse, ListQuotasRequest, ListQuotasResponse, ListUsersRequest, ListUsersResponse } from '../../highwater/v1/access.ts';
 
 export interface CreateTopicRequest {
   readonly requestId: string;
@@ -2118,4 +2119,12 @@ export const adminService = {
   previewFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/PreviewFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
   /** Streams the cluster's event journal. */
   watchEvents: { kind: 'stream', path: '/highwater.v1.AdminService/WatchEvents', request: WatchEventsRequest, response: WatchEventsResponse } satisfies StreamMethod<WatchEventsRequest, WatchEventsResponse>,
+  /** Adds and removes ACLs atomically. This and the other access changes need feature level 2. */
+  alterAcls: { kind: 'unary', path: '/highwater.v1.AdminService/AlterAcls', request: AlterAclsRequest, response: AlterAclsResponse } satisfies UnaryMethod<AlterAclsRequest, AlterAclsResponse>,
+  listAcls: { kind: 'unary', path: '/highwater.v1.AdminService/ListAcls', request: ListAclsRequest, response: ListAclsResponse } satisfies UnaryMethod<ListAclsRequest, ListAclsResponse>,
+  /** Creates or deletes a user, or changes its password. */
+  alterUser: { kind: 'unary', path: '/highwater.v1.AdminService/AlterUser', request: AlterUserRequest, response: AlterUserResponse } satisfies UnaryMethod<AlterUserRequest, AlterUserResponse>,
+  listUsers: { kind: 'unary', path: '/highwater.v1.AdminService/ListUsers', request: ListUsersRequest, response: ListUsersResponse } satisfies UnaryMethod<ListUsersRequest, ListUsersResponse>,
+  alterQuota: { kind: 'unary', path: '/highwater.v1.AdminService/AlterQuota', request: AlterQuotaRequest, response: AlterQuotaResponse } satisfies UnaryMethod<AlterQuotaRequest, AlterQuotaResponse>,
+  listQuotas: { kind: 'unary', path: '/highwater.v1.AdminService/ListQuotas', request: ListQuotasRequest, response: ListQuotasResponse } satisfies UnaryMethod<ListQuotasRequest, ListQuotasResponse>,
 };

@@ -12,6 +12,9 @@ export interface GetMetadataRequest {
   /** Checks with the controllers that the response includes everything committed before this
    * request. */
   readonly linearizable: boolean;
+  /** Topics that the client may not describe are normally left out. With this, naming one fails the
+   * request with PERMISSION_DENIED, whether the topic exists or not. */
+  readonly failIfDenied?: boolean | undefined;
 }
 
 export const GetMetadataRequest = {
@@ -19,6 +22,7 @@ export const GetMetadataRequest = {
     for (const item of message.topics) writer.uint32(10).string(item);
     if (message.minRevision !== 0) writeVarint64(writer.uint32(16), 'uint64', message.minRevision);
     if (message.linearizable) writer.uint32(24).bool(message.linearizable);
+    if (message.failIfDenied !== undefined) writer.uint32(32).bool(message.failIfDenied);
     return writer;
   },
   encode(message: GetMetadataRequest): readonly Uint8Array[] {
@@ -28,17 +32,19 @@ export const GetMetadataRequest = {
     const topics_: string[] = [];
     let minRevision_: Revision = 0 as Revision;
     let linearizable_: boolean = false;
+    let failIfDenied_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
         case 16: minRevision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'min_revision'), 'min_revision'); break;
         case 24: linearizable_ = reader.bool(); break;
+        case 32: failIfDenied_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topics: topics_, minRevision: minRevision_, linearizable: linearizable_ };
+    return { topics: topics_, minRevision: minRevision_, linearizable: linearizable_, failIfDenied: failIfDenied_ };
   },
   decode(bytes: Uint8Array): GetMetadataRequest {
     return decodeMessage('GetMetadataRequest', bytes, (reader) => GetMetadataRequest.read(reader, reader.len));

@@ -54,7 +54,11 @@ describe('metadata larger than one message', () => {
 
 describe('splitUpdate', () => {
   const status = { stale: false, controller: undefined };
-  const small = snapshotUpdate(after(clusterOf(1, 2), topicWith(state([1, 2]))), undefined, status);
+  const small = snapshotUpdate(
+    after(clusterOf(1, 2), topicWith(state([1, 2]))),
+    () => true,
+    status,
+  );
 
   it('returns a small update unchanged', () => {
     expect([...splitUpdate(small)]).toEqual([small]);

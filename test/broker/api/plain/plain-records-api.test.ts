@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { noTopicId } from '../../../../broker/api/hosted-partitions.ts';
-import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
@@ -145,7 +144,7 @@ describe('forwarding plain records', () => {
   it('denies an unauthorized client before forwarding', async () => {
     const metadata = new FakeMetadata();
     metadata.image = after(clusterOf(1, 2), topicWith(state([2])));
-    const rpc = apiFixture({ metadata, authorizer: tokenAuthorizer('token broker read') });
+    const rpc = apiFixture({ metadata, tokens: 'token broker read' });
     const channel = await rpc.start();
     const failure = { code: 'PERMISSION_DENIED', maybeWritten: false };
     expect(await rpc.settled(write(channel, [0], ['a']))).toMatchObject([failure]);

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { PendingWrites } from '../../../../broker/api/admission.ts';
 import { awaitStored } from '../../../../broker/api/produce/await-stored.ts';
 import { createFailure } from '../../../../broker/api/request.ts';
-import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
@@ -248,7 +247,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   async function lookupError(headers: RpcHeaders, code: ErrorCode): Promise<unknown> {
     const failure = createFailure(code, { facts: { leader: 2 } });
     const partitions = fakePartitions(() => ({ kind: 'failed', failure }));
-    const rpc = apiFixture({ partitions, authorizer: tokenAuthorizer('secret anna produce') });
+    const rpc = apiFixture({ partitions, tokens: 'secret anna produce' });
     const channel = await rpc.start();
     const call = channel.unary(produceService.awaitStored, request, { deadlineMs: 1_000, headers });
     const error = await rpc.settled(call).catch((caught: unknown) => caught);

@@ -4,14 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
-  authorizeRead,
   consoleAccess,
   isLoopbackHost,
   readOnlyReason,
 } from '../../../../broker/listeners/http/access.ts';
 import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
-import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
 import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 
@@ -36,12 +34,6 @@ describe('web console access', () => {
     );
     expect(consoleAccess(createNodeConfig({ ...open, dashboard: 'on' })).kind).toBe('on');
     expect(consoleAccess(createNodeConfig({ dashboard: 'off' })).kind).toBe('off');
-  });
-
-  it('requires a principal that may read the cluster', () => {
-    const tokens = tokenAuthorizer('good anna read\n');
-    expect(authorizeRead(tokens, { authorization: 'Bearer good' }).name).toBe('anna');
-    expect(() => authorizeRead(tokens, {})).toThrow(/bearer token/);
   });
 
   it('recognizes only loopback names and addresses as a loopback Host', () => {
@@ -118,7 +110,7 @@ describe('readOnlyReason', () => {
   it.each([
     ['loopback', {}, false],
     ['an insecure cluster', { httpListen: open, listen: open, insecureListen: true }, false],
-    ['a public console with tokens', { httpListen: open, tokensFile: 't' }, false],
+    ['a public console with tokens', { httpListen: open, requiresAuthentication: true }, false],
     ['a public console of a loopback broker', { httpListen: open, insecureListen: true }, true],
     ['a node that requires certificates', { requiresClientCertificates: true }, true],
   ])('allows no more than the client listener on %s', (_, settings, isReadOnly) => {

@@ -11,10 +11,13 @@ import {
 import { consoleClientFactory } from '../../../../broker/main/node-http.ts';
 import { ClientPool } from '../../../../broker/observability/console/client-pool.ts';
 import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
-import { allowAllAuthorizer } from '../../../../broker/security/authorizer.ts';
+import { AccessControl } from '../../../../broker/security/access-control.ts';
+import { AuditLog } from '../../../../broker/security/audit-log.ts';
+import { openAuthenticator } from '../../../../broker/security/authenticator.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
 import type { FeedMessage, StateMessage } from '../../../../proto/console/messages.ts';
+import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
@@ -48,7 +51,11 @@ describe('web console API', () => {
     serveConsole(dropping, {
       config: createNodeConfig({}),
       clock: nodeClock,
-      authorizer: allowAllAuthorizer,
+      access: new AccessControl(
+        openAuthenticator,
+        () => emptyImage,
+        new AuditLog(silentLogger, nodeClock),
+      ),
       feed: {} as LiveFeed,
       clients,
     });
@@ -71,10 +78,10 @@ describe('web console API', () => {
       async (site) =>
         (await fetch(url, { method: 'HEAD', headers: { 'sec-fetch-site': site } })).status,
     );
-    expect(await Promise.all(statuses)).toEqual([403, 403, 200, 200]);
+    expect(await Promise.all(statuses)).toEqual([403, 403, 403, 200]);
   });
 
-  it('withholds records from a user without the required client certificate', async () => {
+  it('withholds records and names from a user without the required client certificate', async () => {
     const folder = 'test/proto/rpc/grpc/certificates';
     const settings = {
       'tls-cert': `${folder}/server.pem`,
@@ -86,7 +93,7 @@ describe('web console API', () => {
       async (name) =>
         (await fetch(`http://${cluster.dashboards[0]}/api/${name}`, { method: 'HEAD' })).status,
     );
-    expect(await Promise.all(statuses)).toEqual([403, 403, 200]);
+    expect(await Promise.all(statuses)).toEqual([403, 403, 403]);
   });
 
   it('does not count HEAD /api/live towards the subscriber limit', async () => {

@@ -21,7 +21,7 @@ describe('/metrics', () => {
       return 1;
     });
     const server = createHttpServer(silentLogger);
-    serveMetrics(server, registry, nodeClock, () => undefined);
+    serveMetrics(server, registry, nodeClock, () => ({ key: '', isVisible: () => true }));
     const port = await server.listen('127.0.0.1', 0);
     const responses = await Promise.all(
       Array.from({ length: 10 }, () => {

@@ -2,6 +2,7 @@
 import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, checkEnd, checkListLimit, countLongName, countValue, decodeMessage, noBytes, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type PartitionEpoch, type Revision, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, partitionEpoch as makePartitionEpoch, revision as makeRevision } from '../../../../model/offset.ts';
+import { AclEntry, QuotaEntry, ScramCredential } from '../../../highwater/v1/access.ts';
 
 /** The operator's intent for a broker. It persists across restarts. */
 export type BrokerIntent = 'unspecified' | 'serve' | 'drain' | 'remove';
@@ -28,7 +29,7 @@ export const RoundPurpose = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | undefined;
 }
 
 export const MetadataRecord = {
@@ -54,6 +55,10 @@ export const MetadataRecord = {
     if (message.body?.kind === 'partitionElected') PartitionElected.write(message.body.value, writer.uint32(146).fork()).ldelim();
     if (message.body?.kind === 'producerIdsAllocated') ProducerIdsAllocated.write(message.body.value, writer.uint32(154).fork()).ldelim();
     if (message.body?.kind === 'requestDone') RequestDone.write(message.body.value, writer.uint32(162).fork()).ldelim();
+    if (message.body?.kind === 'aclAdded') AclEntry.write(message.body.value, writer.uint32(322).fork()).ldelim();
+    if (message.body?.kind === 'aclRemoved') AclEntry.write(message.body.value, writer.uint32(330).fork()).ldelim();
+    if (message.body?.kind === 'userChanged') UserChanged.write(message.body.value, writer.uint32(338).fork()).ldelim();
+    if (message.body?.kind === 'quotaChanged') QuotaEntry.write(message.body.value, writer.uint32(346).fork()).ldelim();
     return writer;
   },
   encode(message: MetadataRecord): readonly Uint8Array[] {
@@ -86,6 +91,10 @@ export const MetadataRecord = {
         case 146: body_ = { kind: 'partitionElected', value: PartitionElected.read(reader, beginNested(reader)) }; break;
         case 154: body_ = { kind: 'producerIdsAllocated', value: ProducerIdsAllocated.read(reader, beginNested(reader)) }; break;
         case 162: body_ = { kind: 'requestDone', value: RequestDone.read(reader, beginNested(reader)) }; break;
+        case 322: body_ = { kind: 'aclAdded', value: AclEntry.read(reader, beginNested(reader)) }; break;
+        case 330: body_ = { kind: 'aclRemoved', value: AclEntry.read(reader, beginNested(reader)) }; break;
+        case 338: body_ = { kind: 'userChanged', value: UserChanged.read(reader, beginNested(reader)) }; break;
+        case 346: body_ = { kind: 'quotaChanged', value: QuotaEntry.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -1034,5 +1043,39 @@ export const RequestDone = {
   },
   decode(bytes: Uint8Array): RequestDone {
     return decodeMessage('RequestDone', bytes, (reader) => RequestDone.read(reader, reader.len));
+  },
+};
+
+/** All credentials of a user after the change. Without any, the user is deleted. */
+export interface UserChanged {
+  readonly name: string;
+  readonly credentials: readonly ScramCredential[];
+}
+
+export const UserChanged = {
+  write(message: UserChanged, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    for (const item of message.credentials) ScramCredential.write(item, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: UserChanged): readonly Uint8Array[] {
+    return [UserChanged.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): UserChanged {
+    let name_: string = '';
+    const credentials_: ScramCredential[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        case 18: checkListLimit(credentials_.length, 'credentials'); credentials_.push(ScramCredential.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_, credentials: credentials_ };
+  },
+  decode(bytes: Uint8Array): UserChanged {
+    return decodeMessage('UserChanged', bytes, (reader) => UserChanged.read(reader, reader.len));
   },
 };

@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import {
-  type Operation,
-  permissionsKey,
-  type Resource,
-} from '../../../broker/security/authorizer.ts';
-import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
+import { AccessControl } from '../../../broker/security/access-control.ts';
+import { AuditLog } from '../../../broker/security/audit-log.ts';
+import { permissionsKey } from '../../../broker/security/authenticator.ts';
+import type { Operation, Resource } from '../../../broker/security/authorizer.ts';
+import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
 
 const credentials = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
 const cluster: Resource = { kind: 'cluster' };
@@ -12,8 +14,17 @@ const topic = (name: string): Resource => ({ kind: 'topic', name });
 const group = (name: string): Resource => ({ kind: 'group', name });
 
 function allows(roles: string, operation: Operation, resource: Resource): boolean {
-  const authorizer = tokenAuthorizer(`secret bert ${roles}`);
-  return authorizer.allows(authorizer.authenticate(credentials), operation, resource);
+  const image = clusterOf(1);
+  const access = new AccessControl(
+    tokenAuthenticator(`secret bert ${roles}`),
+    () => image,
+    new AuditLog(silentLogger, nodeClock),
+  );
+  return access.authorizer.allows(
+    access.authenticate(credentials, '10.0.0.1:1'),
+    operation,
+    resource,
+  );
 }
 
 describe('scoped roles', () => {
@@ -22,7 +33,7 @@ describe('scoped roles', () => {
     ['produce:topic:shop.*', 'write', topic('shop.orders')],
     ['produce:topic:shop*', 'write', topic('shop')],
     ['produce:topic:orders', 'describe', cluster],
-    ['produce:topic:orders', 'describe', topic('wages')],
+    ['admin', 'read', topic('__groups')],
     ['consume:topic:*', 'read', topic('wages')],
     ['consume:topic:orders,consume:group:billing', 'read', group('billing')],
     ['consume:group:team:billing', 'read', group('team:billing')],
@@ -37,6 +48,9 @@ describe('scoped roles', () => {
     ['produce:topic:shop.*', 'write', topic('old.shop.orders')],
     ['produce:topic:orders', 'read', topic('orders')],
     ['produce:topic:*', 'alter', cluster],
+    ['produce:topic:orders', 'describe', topic('wages')],
+    ['consume', 'read', topic('__groups')],
+    ['none', 'describe', cluster],
     ['consume:topic:*', 'write', cluster],
     ['consume:topic:*', 'read', cluster],
     ['consume:topic:*', 'read', group('billing')],
@@ -51,12 +65,14 @@ describe('scoped roles', () => {
     ...['consume:group:', 'consume:topic:', 'consume:topic:*.orders', 'consume:group:a*b'],
     ...['consume:topic:shop/*', 'consume:topic:a:b', 'consume:cluster:x', 'read,', 'constructor'],
   ])('rejects the malformed role %s', (roles) => {
-    expect(() => tokenAuthorizer(`secret bert ${roles}`)).toThrow('tokens file, line 1: expected');
+    expect(() => tokenAuthenticator(`secret bert ${roles}`)).toThrow(
+      'tokens file, line 1: expected',
+    );
   });
 
   it('treats a changed scope, but not role order, as a change of permissions', () => {
     const key = (roles: string) =>
-      permissionsKey(tokenAuthorizer(`secret bert ${roles}`).authenticate(credentials));
+      permissionsKey(tokenAuthenticator(`secret bert ${roles}`).authenticate(credentials));
     expect(key('consume:topic:shop*')).not.toBe(key('consume:topic:shop'));
     expect(key('read,produce,read')).toBe(key('produce,read'));
   });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
+import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 
 function call(credentials: {
@@ -17,43 +17,43 @@ function call(credentials: {
   };
 }
 
-describe('tokenAuthorizer', () => {
-  const authorizer = tokenAuthorizer('secret bert read\ncert:CN=anna,O=example anna admin\n');
+describe('tokenAuthenticator', () => {
+  const authenticator = tokenAuthenticator('secret bert read\ncert:CN=anna,O=example anna admin\n');
 
   test('authenticates a listed certificate subject', () => {
-    const principal = authorizer.authenticate(call({ certificateSubject: 'CN=anna,O=example' }));
+    const principal = authenticator.authenticate(call({ certificateSubject: 'CN=anna,O=example' }));
     expect(principal.name).toBe('anna');
   });
 
   test('accepts a subject that contains spaces', () => {
     const certificateSubject = 'C=CH,O=Example Works AG,CN=carl';
-    const named = tokenAuthorizer(`cert:${certificateSubject} carl produce,read`);
+    const named = tokenAuthenticator(`cert:${certificateSubject} carl produce,read`);
     expect(named.authenticate(call({ certificateSubject })).name).toBe('carl');
   });
 
   test.each(['   ', '\t\t'])('accepts columns separated by %j', (gap) => {
-    const aligned = tokenAuthorizer(['cert:CN=carl', 'carl', 'read'].join(gap));
+    const aligned = tokenAuthenticator(['cert:CN=carl', 'carl', 'read'].join(gap));
     expect(aligned.authenticate(call({ certificateSubject: 'CN=carl' })).name).toBe('carl');
   });
 
   test('does not accept a cert: entry as a bearer token', () => {
     const authorization = 'Bearer cert:CN=anna,O=example';
-    const impostor = (): unknown => authorizer.authenticate(call({ authorization }));
+    const impostor = (): unknown => authenticator.authenticate(call({ authorization }));
     expect(impostor).toThrow(expect.objectContaining({ code: 'UNAUTHENTICATED' }));
     const certified = call({ authorization, certificateSubject: 'CN=carl' });
-    expect(() => authorizer.authenticate(certified)).toThrow(
+    expect(() => authenticator.authenticate(certified)).toThrow(
       expect.objectContaining({ code: 'UNAUTHENTICATED' }),
     );
   });
 
   test('quotes an unknown subject in the form that the tokens file needs', () => {
     const authenticate = (): unknown =>
-      authorizer.authenticate(call({ certificateSubject: 'CN=carl' }));
+      authenticator.authenticate(call({ certificateSubject: 'CN=carl' }));
     expect(authenticate).toThrow('the client certificate (cert:CN=carl) is not in the tokens file');
   });
 
   test('rejects a space in the role list instead of reading it as part of the subject', () => {
-    const mistaken = (): unknown => tokenAuthorizer('cert:CN=anna anna read, produce');
+    const mistaken = (): unknown => tokenAuthenticator('cert:CN=anna anna read, produce');
     expect(mistaken).toThrow('tokens file, line 1');
   });
 
@@ -62,16 +62,16 @@ describe('tokenAuthorizer', () => {
       authorization: 'Bearer taken-away',
       certificateSubject: 'CN=anna,O=example',
     };
-    expect(() => authorizer.authenticate(call(credentials))).toThrow('unknown bearer token');
+    expect(() => authenticator.authenticate(call(credentials))).toThrow('unknown bearer token');
   });
 
   test('rejects a duplicate token with different roles', () => {
-    const twice = (): unknown => tokenAuthorizer('secret bert read\n# later\nsecret bert admin');
+    const twice = (): unknown => tokenAuthenticator('secret bert read\n# later\nsecret bert admin');
     expect(twice).toThrow('tokens file, line 3: duplicates the token on line 1');
-    expect(() => tokenAuthorizer('s bert read,admin\ns bert admin,read')).not.toThrow();
+    expect(() => tokenAuthenticator('s bert read,admin\ns bert admin,read')).not.toThrow();
   });
 
   test('authenticates a listed bearer token', () => {
-    expect(authorizer.authenticate(call({ authorization: 'Bearer secret' })).name).toBe('bert');
+    expect(authenticator.authenticate(call({ authorization: 'Bearer secret' })).name).toBe('bert');
   });
 });

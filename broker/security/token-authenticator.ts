@@ -6,11 +6,10 @@
  * accepted as a bearer token.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { clusterResourceName } from '../../proto/model/acls.ts';
+import { rulesOfRole, validRoles } from '../../proto/metadata/roles.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Authorizer, type Principal, permissionsKey } from './authorizer.ts';
-import { Permissions } from './core/permissions.ts';
-import { parseRole, validRoles } from './roles.ts';
+import { type Authenticator, type Identity, permissionsKey, type Role } from './authenticator.ts';
+import { RuleSet } from './core/acl-index.ts';
 
 const certificatePrefix = 'cert:';
 
@@ -21,22 +20,16 @@ interface TokenEntry {
   /** Line number in the file, starting at 1. */
   readonly line: number;
   readonly digest: Buffer;
-  readonly principal: Principal;
+  readonly principal: Identity;
 }
 
 /**
  * Parses a tokens file, or throws INVALID_CONFIG naming the invalid line. `acceptsCertificates`
  * only controls whether error messages suggest a client certificate.
  */
-export function tokenAuthorizer(text: string, acceptsCertificates = true): Authorizer {
+export function tokenAuthenticator(text: string, acceptsCertificates = true): Authenticator {
   const entries = text.split('\n').flatMap((line, index) => parseLine(line.trim(), index + 1));
   rejectConflictingEntries(entries);
-  const permissions = new Map(
-    entries.map(({ principal }) => [
-      permissionsKey(principal),
-      new Permissions(principal.roles.flatMap(({ rules }) => rules)),
-    ]),
-  );
   return {
     authenticate(credentials) {
       const token = parseBearerToken(credentials.headers['authorization']);
@@ -52,16 +45,6 @@ export function tokenAuthorizer(text: string, acceptsCertificates = true): Autho
       }
       return principal;
     },
-    allows: (principal, operation, resource) =>
-      permissions
-        .get(permissionsKey(principal))
-        ?.allows(
-          operation,
-          resource.kind,
-          resource.kind === 'cluster' ? clusterResourceName : resource.name,
-        ) ?? false,
-    allowsAny: (principal, operation, type) =>
-      permissions.get(permissionsKey(principal))?.allowsAny(operation, type) ?? false,
   };
 }
 
@@ -102,6 +85,11 @@ function parseLine(line: string, lineNumber: number): TokenEntry[] {
   return [{ line: lineNumber, digest: sha256(token), principal: { name, roles } }];
 }
 
+function parseRole(text: string): Role | undefined {
+  const rules = rulesOfRole(text);
+  return rules && { text, rules: new RuleSet(rules) };
+}
+
 /** The last duplicate would win, and could grant more than the line that an operator reviews. */
 function rejectConflictingEntries(entries: readonly TokenEntry[]): void {
   const known = new Map<string, TokenEntry>();
@@ -118,21 +106,21 @@ function rejectConflictingEntries(entries: readonly TokenEntry[]): void {
   }
 }
 
-function findToken(entries: readonly TokenEntry[], token: string): Principal | undefined {
+function findToken(entries: readonly TokenEntry[], token: string): Identity | undefined {
   return token.startsWith(certificatePrefix) ? undefined : find(entries, token);
 }
 
 function findSubject(
   entries: readonly TokenEntry[],
   subject: string | undefined,
-): Principal | undefined {
+): Identity | undefined {
   return subject === undefined ? undefined : find(entries, `${certificatePrefix}${subject}`);
 }
 
 /** Compares every digest in constant time to prevent timing attacks. */
-function find(entries: readonly TokenEntry[], token: string): Principal | undefined {
+function find(entries: readonly TokenEntry[], token: string): Identity | undefined {
   const digest = sha256(token);
-  let principal: Principal | undefined;
+  let principal: Identity | undefined;
   for (const entry of entries)
     if (timingSafeEqual(entry.digest, digest)) principal = entry.principal;
   return principal;

@@ -1,0 +1,89 @@
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
+import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/acls.ts';
+import type { Quota } from '../../../proto/model/quotas.ts';
+import type { UserInfo } from '../../../proto/model/users.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { AccessControl } from '../../security/access-control.ts';
+import type { Operation } from '../../security/authorizer.ts';
+import { waitForLatestMetadata } from '../metadata-source.ts';
+import type { RequestContext } from '../request.ts';
+import { AdminApi, type AdminApiOptions } from './admin-api.ts';
+
+type AccessApiOptions = Pick<AdminApiOptions, 'admission' | 'metadata' | 'controller' | 'clock'> & {
+  readonly access: Pick<AccessControl, 'isEnforced'>;
+  readonly admin: AdminApi;
+};
+
+/**
+ * Queries ACLs, users and quotas. Results include every change that was committed before the
+ * request. The changes themselves are made with `AdminApi.change`.
+ */
+export class AccessApi {
+  readonly #options: AccessApiOptions;
+
+  constructor(options: AccessApiOptions) {
+    this.#options = options;
+  }
+
+  /** ACLs contain names, so only a client that may change them sees those of resources hidden from it. */
+  async listAcls(
+    context: RequestContext,
+    filter: AclFilter,
+  ): Promise<{ acls: Acl[]; isEnforced: boolean }> {
+    const { admission, access } = this.#options;
+    const { acls } = await this.#latestImage(context, 'describe');
+    const seesAll = admission.allows(context, 'alter', { kind: 'cluster' });
+    const isVisible = ({ resourceType: kind, resourceName: name }: Acl): boolean =>
+      seesAll || kind === 'cluster' || admission.allows(context, 'describe', { kind, name });
+    return {
+      acls: sortedValues(acls).filter((acl) => matchesFilter(acl, filter) && isVisible(acl)),
+      isEnforced: access.isEnforced,
+    };
+  }
+
+  /** Deletes the ACLs that match any filter in one change. Returns each under the first filter that it matches. */
+  async deleteAcls(context: RequestContext, filters: readonly AclFilter[]): Promise<Acl[][]> {
+    const remaining = new Set(sortedValues((await this.#latestImage(context, 'alter')).acls));
+    const matches: Acl[][] = [];
+    for (const filter of filters) {
+      const matched = [...remaining].filter((acl) => matchesFilter(acl, filter));
+      for (const acl of matched) remaining.delete(acl);
+      matches.push(matched);
+      await yieldToEventLoop(context);
+    }
+    await this.#options.admin.change(context, 'alterAcls', {
+      requestId: '',
+      add: [],
+      remove: matches.flat(),
+    });
+    return matches;
+  }
+
+  async listUsers(context: RequestContext): Promise<UserInfo[]> {
+    const { users } = await this.#latestImage(context, 'describe');
+    return sortedValues(users).map(({ name, credentials }) => ({
+      name,
+      credentials: credentials.map(({ mechanism, iterations }) => ({ mechanism, iterations })),
+    }));
+  }
+
+  async listQuotas(context: RequestContext): Promise<Quota[]> {
+    return sortedValues((await this.#latestImage(context, 'describe-configs')).quotas);
+  }
+
+  async #latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {
+    this.#options.admission.authorize(context, operation, { kind: 'cluster' });
+    await waitForLatestMetadata(this.#options, context);
+    // One confirmation by the controllers wakes many requests.
+    await yieldToEventLoop(context);
+    return this.#options.metadata.image;
+  }
+}
+
+function sortedValues<Value>(map: PersistentMap<string, Value>): Value[] {
+  return map
+    .entries()
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([, value]) => value);
+}

@@ -1,0 +1,51 @@
+/** Establishes who a client is. Every mechanism yields an `Identity`, which ACLs know by its name. */
+import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
+import { RuleSet } from './core/acl-index.ts';
+
+export interface Identity {
+  /** ACLs and quotas refer to it as `User:NAME`. */
+  readonly name: string;
+  /** Rights from the tokens file, in addition to those from ACLs. */
+  readonly roles: readonly Role[];
+  /** Bypasses all ACLs. It depends on the credentials, so having the same name is not enough. */
+  readonly isSuperUser?: boolean;
+}
+
+export interface Role {
+  /** The role as written in the tokens file. */
+  readonly text: string;
+  readonly rules: RuleSet;
+}
+
+/** An authenticated client. */
+export interface Principal extends Identity {
+  /** The client's IP address in canonical form. */
+  readonly host: string;
+}
+
+/** The request headers and the verified certificate subject that a client presented. */
+export type Credentials = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
+
+export interface Authenticator {
+  /** Throws UNAUTHENTICATED if required credentials are missing or unknown. */
+  authenticate(credentials: Credentials): Identity;
+  /**
+   * Calls `onChanged` once if the credentials are revoked or their identity changes, so that
+   * long-lived streams can be closed. Returns a function that stops watching. Absent if identities
+   * never change.
+   */
+  watch?(credentials: Credentials, onChanged: () => void): () => void;
+}
+
+/** A key that is equal for identities with the same name and rights. */
+export function permissionsKey({ name, roles, isSuperUser = false }: Identity): string {
+  return JSON.stringify([name, isSuperUser, ...new Set(roles.map(({ text }) => text).sort())]);
+}
+
+const anonymous: Identity = { name: 'anonymous', roles: [], isSuperUser: true };
+
+/** Used when authentication is off, where every client may do everything. */
+export const openAuthenticator: Authenticator = {
+  authenticate: ({ certificateSubject }) =>
+    certificateSubject === undefined ? anonymous : { ...anonymous, name: certificateSubject },
+};

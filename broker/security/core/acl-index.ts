@@ -1,0 +1,202 @@
+/** Evaluates ACLs with Kafka's semantics: nothing is allowed by default, and a denial always wins. */
+import {
+  type Acl,
+  type AclOperation,
+  type AclRule,
+  prefixOf,
+  principalPrefix,
+  type ResourceType,
+} from '../../../proto/model/acls.ts';
+import { canonicalIpAddress } from '../../../proto/model/host-port.ts';
+
+const bits = {
+  read: 1 << 0,
+  write: 1 << 1,
+  create: 1 << 2,
+  delete: 1 << 3,
+  alter: 1 << 4,
+  describe: 1 << 5,
+  'cluster-action': 1 << 6,
+  'describe-configs': 1 << 7,
+  'alter-configs': 1 << 8,
+  'idempotent-write': 1 << 9,
+  all: (1 << 10) - 1,
+} satisfies Record<AclOperation, number>;
+
+/** A mask has the allowed operations in its low bits, and the denied ones from this bit upwards. */
+const denyShift = 10;
+const implyDescribe = bits.read | bits.write | bits.delete | bits.alter;
+
+/** Allowing an operation also allows describing its resource. Denying it implies nothing. */
+function maskOf({ permission, operation }: AclRule): number {
+  let mask = bits[operation];
+  if (permission === 'deny') return mask << denyShift;
+  if (mask & implyDescribe) mask |= bits.describe;
+  if (mask & bits['alter-configs']) mask |= bits['describe-configs'];
+  return mask;
+}
+
+function permits(mask: number, operation: AclOperation): boolean {
+  return (mask & ~(mask >> denyShift) & bits[operation]) === bits[operation];
+}
+
+interface Prefix {
+  readonly text: string;
+  /** The longest other prefix that this one starts with. */
+  readonly parent: Prefix | undefined;
+  /** Includes the masks of all ancestors. */
+  readonly mask: number;
+}
+
+/** Finds the combined mask of the rules that match a name, among rules for one resource type. */
+class NameIndex {
+  readonly #literals = new Map<string, number>();
+  /** Sorted, so the prefixes of a name are the last entry not after it, or ancestors of that entry. */
+  readonly #prefixes: Prefix[] = [];
+
+  constructor(rules: readonly AclRule[]) {
+    const prefixMasks = new Map<string, number>();
+    for (const rule of rules) {
+      const prefix = prefixOf(rule);
+      const masks = prefix === undefined ? this.#literals : prefixMasks;
+      const key = prefix ?? rule.resourceName;
+      masks.set(key, (masks.get(key) ?? 0) | maskOf(rule));
+    }
+    for (const text of [...prefixMasks.keys()].sort()) {
+      const parent = this.#longestPrefix(text);
+      this.#prefixes.push({
+        text,
+        parent,
+        mask: (prefixMasks.get(text) ?? 0) | (parent?.mask ?? 0),
+      });
+    }
+  }
+
+  mask(name: string): number {
+    return (this.#literals.get(name) ?? 0) | (this.#longestPrefix(name)?.mask ?? 0);
+  }
+
+  #longestPrefix(name: string): Prefix | undefined {
+    let found: Prefix | undefined;
+    for (let low = 0, high = this.#prefixes.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const candidate = this.#prefixes[middle];
+      if (candidate !== undefined && candidate.text <= name) {
+        found = candidate;
+        low = middle + 1;
+      } else high = middle;
+    }
+    while (found !== undefined && !name.startsWith(found.text)) found = found.parent;
+    return found;
+  }
+}
+
+/** Rules that apply to the same clients. Each resource type is indexed when it is first checked. */
+export class RuleSet {
+  readonly #rules: readonly AclRule[];
+  readonly #indexes = new Map<ResourceType, NameIndex>();
+
+  constructor(rules: readonly AclRule[]) {
+    this.#rules = rules;
+  }
+
+  ofType(type: ResourceType): AclRule[] {
+    return this.#rules.filter(({ resourceType }) => resourceType === type);
+  }
+
+  mask(type: ResourceType, name: string): number {
+    let index = this.#indexes.get(type);
+    if (index === undefined) {
+      index = new NameIndex(this.ofType(type));
+      this.#indexes.set(type, index);
+    }
+    return index.mask(name);
+  }
+}
+
+/** The client whose request is checked. */
+interface Subject {
+  readonly name: string;
+  readonly host: string;
+  readonly roles: readonly { readonly rules: RuleSet }[];
+}
+
+/** No rule contains a control character, so a prefix followed by this stands for its typical name. */
+const unlistedSuffix = '\0';
+
+/** The ACLs of a cluster. `allows` takes logarithmic time and, once warm, allocates nothing. */
+export class AclIndex {
+  /** By principal name, then by host. Either may be `*`. */
+  readonly #ruleSets = new Map<string, Map<string, RuleSet>>();
+
+  constructor(acls: readonly Acl[]) {
+    for (const [name, own] of groupBy(acls, nameOf))
+      this.#ruleSets.set(
+        name,
+        new Map(Array.from(groupBy(own, hostOf), ([host, rules]) => [host, new RuleSet(rules)])),
+      );
+  }
+
+  allows(subject: Subject, operation: AclOperation, type: ResourceType, name: string): boolean {
+    let mask =
+      this.#mask(subject.name, subject.host, type, name) |
+      this.#mask('*', subject.host, type, name);
+    for (const role of subject.roles) mask |= role.rules.mask(type, name);
+    return permits(mask, operation);
+  }
+
+  /** Whether the operation is allowed on at least one name of this type. */
+  allowsAny(subject: Subject, operation: AclOperation, type: ResourceType): boolean {
+    return this.#sampleNames(subject, type).some((name) =>
+      this.allows(subject, operation, type, name),
+    );
+  }
+
+  /** Whether the operation is allowed on every name of this type. */
+  allowsAll(subject: Subject, operation: AclOperation, type: ResourceType): boolean {
+    const isAllowed = (name: string): boolean => this.allows(subject, operation, type, name);
+    return isAllowed(unlistedSuffix) && this.#sampleNames(subject, type).every(isAllowed);
+  }
+
+  /** Whether any of the ACLs is about this client. */
+  concerns(subject: Subject): boolean {
+    return this.#ruleSetsOf(subject).length > 0;
+  }
+
+  #mask(principal: string, host: string, type: ResourceType, name: string): number {
+    const byHost = this.#ruleSets.get(principal);
+    return (byHost?.get(host)?.mask(type, name) ?? 0) | (byHost?.get('*')?.mask(type, name) ?? 0);
+  }
+
+  #ruleSetsOf({ name, host }: Subject): RuleSet[] {
+    return [name, '*'].flatMap((principal) =>
+      [host, '*'].flatMap((from) => this.#ruleSets.get(principal)?.get(from) ?? []),
+    );
+  }
+
+  /** One name for each of the subject's rules. Any name that a rule matches is treated like one of them. */
+  #sampleNames(subject: Subject, type: ResourceType): string[] {
+    return [...this.#ruleSetsOf(subject), ...subject.roles.map(({ rules }) => rules)]
+      .flatMap((rules) => rules.ofType(type))
+      .map((rule) => prefixOf(rule)?.concat(unlistedSuffix) ?? rule.resourceName);
+  }
+}
+
+function nameOf({ principal }: Acl): string {
+  return principal.slice(principalPrefix.length);
+}
+
+function hostOf({ host }: Acl): string {
+  return canonicalIpAddress(host) ?? host;
+}
+
+function groupBy(acls: readonly Acl[], keyOf: (acl: Acl) => string): Map<string, Acl[]> {
+  const groups = new Map<string, Acl[]>();
+  for (const acl of acls) {
+    const key = keyOf(acl);
+    const group = groups.get(key) ?? [];
+    group.push(acl);
+    groups.set(key, group);
+  }
+  return groups;
+}

@@ -1,0 +1,108 @@
+/** Decides changes to ACLs, users and quotas. Brokers authorize and audit the requests. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import {
+  aclKey,
+  parseAcl,
+  type UncheckedAcl,
+  validatePrincipal,
+} from '../../../proto/model/acls.ts';
+import { featureError } from '../../../proto/model/feature-levels.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { hasLimits, type Quota, type QuotaLimits } from '../../../proto/model/quotas.ts';
+import { type UserCredential, validateUser } from '../../../proto/model/users.ts';
+import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
+
+/** Adds and removes ACLs in one change, and counts those that made a difference. */
+export function decideAcls(
+  image: MetadataImage,
+  { add, remove }: Readonly<Record<'add' | 'remove', readonly UncheckedAcl[]>>,
+): Outcome<{ readonly changed: number }> {
+  const wanted = byKey(add);
+  const added = [...wanted].filter(([key]) => !image.acls.has(key));
+  const removed = [...byKey(remove)].filter(([key]) => image.acls.has(key) && !wanted.has(key));
+  const records = [
+    ...removed.map(([, acl]) => record('aclRemoved', acl)),
+    ...added.map(([, acl]) => record('aclAdded', acl)),
+  ];
+  const error =
+    [...add, ...remove].map(parseAcl).find((parsed) => typeof parsed === 'string') ??
+    checkCount('ACLs', image.acls.size + added.length - removed.length);
+  return rejection(image, error) ?? decided({ changed: records.length }, records);
+}
+
+/** Sets and removes credentials. A user that is left without any is deleted. */
+export function decideUser(
+  image: MetadataImage,
+  {
+    name,
+    set,
+    remove,
+  }: {
+    readonly name: string;
+    readonly set: readonly UserCredential[];
+    readonly remove: readonly string[];
+  },
+): Outcome<undefined> {
+  const before = image.users.get(name)?.credentials ?? [];
+  const replaced = new Set([...remove, ...set.map(({ mechanism }) => mechanism)]);
+  const user = {
+    name,
+    credentials: [...before.filter(({ mechanism }) => !replaced.has(mechanism)), ...set],
+  };
+  const isNew = before.length === 0 && set.length > 0;
+  const invalid = rejection(
+    image,
+    validateUser(user) ?? checkCount('users', image.users.size + Number(isNew)),
+  );
+  if (invalid !== undefined) return invalid;
+  if (remove.length > 0 && !before.some(({ mechanism }) => remove.includes(mechanism))) {
+    const problem = before.length === 0 ? 'does not exist' : 'has no credential of that mechanism';
+    return rejected('UNKNOWN_USER', `user "${name}" ${problem}`, { user: name });
+  }
+  return decided(undefined, [record('userChanged', user)]);
+}
+
+/** A limit that the request omits is kept, and a limit of 0 is removed. */
+export function decideQuota(
+  image: MetadataImage,
+  request: Quota & { readonly validateOnly: boolean },
+): Outcome<undefined> {
+  const { principal, validateOnly } = request;
+  const before = image.quotas.get(principal);
+  const merge = (name: keyof QuotaLimits) =>
+    request[name] === 0 ? undefined : (request[name] ?? before?.[name]);
+  const quota = {
+    principal,
+    produceBytesPerSecond: merge('produceBytesPerSecond'),
+    fetchBytesPerSecond: merge('fetchBytesPerSecond'),
+    connections: merge('connections'),
+  };
+  const isNew = before === undefined && hasLimits(quota);
+  const error =
+    validatePrincipal(principal) ?? checkCount('quotas', image.quotas.size + Number(isNew));
+  return (
+    rejection(image, error) ??
+    decided(undefined, validateOnly ? [] : [record('quotaChanged', quota)])
+  );
+}
+
+function byKey(acls: readonly UncheckedAcl[]): Map<string, UncheckedAcl> {
+  return new Map(acls.map((acl) => [aclKey(acl), acl]));
+}
+
+function checkCount(noun: string, count: number): string | undefined {
+  if (count <= limits.maxAccessEntries) return undefined;
+  return `the cluster would have ${count} ${noun}; the limit is ${limits.maxAccessEntries}`;
+}
+
+function rejection(
+  image: MetadataImage,
+  validationError: string | undefined,
+): Rejection | undefined {
+  const unsupported = featureError(image.featureLevel, 'acls');
+  if (unsupported !== undefined)
+    return rejected(unsupported.code, unsupported.message, unsupported.facts);
+  return validationError === undefined ? undefined : rejected('INVALID_REQUEST', validationError);
+}

@@ -1,0 +1,39 @@
+/** Derives the SCRAM verifiers (RFC 5802) that the cluster stores in place of passwords. */
+import { createHash, createHmac, pbkdf2, randomBytes } from 'node:crypto';
+import { promisify } from 'node:util';
+import {
+  isScramMechanism,
+  type ScramMechanism,
+  scramIterations,
+  scramMechanisms,
+  type UserCredential,
+} from '../model/users.ts';
+
+interface ScramParameters {
+  readonly mechanism: ScramMechanism;
+  readonly iterations: number;
+  readonly salt: Buffer;
+}
+
+/** Hashes a password for every mechanism, on the thread pool. Like Kafka, it does not apply SASLprep. */
+export function credentialsForPassword(password: string): Promise<UserCredential[]> {
+  const iterations = 2 * scramIterations.min;
+  const derive = async (mechanism: ScramMechanism): Promise<UserCredential> => {
+    const { hash, keyBytes } = scramMechanisms[mechanism];
+    const salt = randomBytes(24);
+    const saltedPassword = await promisify(pbkdf2)(password, salt, iterations, keyBytes, hash);
+    return credentialForSaltedPassword({ mechanism, iterations, salt }, saltedPassword);
+  };
+  return Promise.all(Object.keys(scramMechanisms).filter(isScramMechanism).map(derive));
+}
+
+/** The salted password is enough to sign in, so only keys derived from it are kept. */
+export function credentialForSaltedPassword(
+  { mechanism, iterations, salt }: ScramParameters,
+  saltedPassword: Uint8Array,
+): UserCredential {
+  const { hash } = scramMechanisms[mechanism];
+  const key = (label: string): Buffer => createHmac(hash, saltedPassword).update(label).digest();
+  const storedKey = createHash(hash).update(key('Client Key')).digest();
+  return { mechanism, iterations, salt, storedKey, serverKey: key('Server Key') };
+}
