@@ -100,7 +100,7 @@ export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/p
 export type { Receipt } from './producer/receipt.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
-export type { ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
+export type { Isolation, ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
 export { Session } from './session.ts';
 export type {
   ClientCounters,

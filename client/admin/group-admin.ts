@@ -390,19 +390,20 @@ async function fetchLag({ metadata, offsets }: ClientContext, lag: GroupLag): Pr
   const { topicId, partition, committedOffset = 0 } = lag;
   const leader = leaderOf(metadata.view, topicId, partition);
   if (leader === undefined) return lag;
-  const offsetAt = async (at: OffsetQuery['at']): Promise<Offset> => {
-    const query = { topicId, topic: '', partition, at };
+  const offsetAt = async (at: OffsetQuery['at'], readUncommitted?: boolean): Promise<Offset> => {
+    const query = { topicId, topic: '', partition, at, readUncommitted };
     const { position, failure } = await offsets.query(addressOf(leader.broker), query, {
       level: 'leader',
     });
     if (failure !== undefined) throw failureToError(failure);
     return position?.offset ?? offset(0);
   };
-  const [start, highWatermark] = await Promise.all([
+  const [start, stableEnd, highWatermark] = await Promise.all([
     offsetAt({ kind: 'earliest', value: true }),
     offsetAt({ kind: 'latest', value: true }),
+    offsetAt({ kind: 'latest', value: true }, true),
   ]);
-  const lagRecords = Math.max(0, highWatermark - Math.max(start, committedOffset));
+  const lagRecords = Math.max(0, stableEnd - Math.max(start, committedOffset));
   return { ...lag, highWatermark, lagRecords };
 }
 

@@ -1,10 +1,10 @@
 /** Consumer options and events, with the options' defaults and validation. */
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { type Isolation, isolations } from '../reader/reader-options.ts';
 import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
-import type { Topic } from '../typed/topic.ts';
-import { topicNameOf } from '../typed/topic.ts';
+import { type Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
@@ -87,6 +87,11 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * @defaultValue no rack
    */
   readonly rack?: string;
+  /**
+   * Whether to deliver the records of open and aborted transactions.
+   * @defaultValue 'committed'
+   */
+  readonly isolation?: Isolation;
   /**
    * How many bytes to fetch ahead, across all partitions. With `run`, the same amount again may be
    * queued for busy handlers.
@@ -191,6 +196,7 @@ export function consumerSettings(options: ConsumerOptions<string | Topic>): Cons
     assignor: validateChoice(options.assignor ?? 'uniform', ['uniform', 'range'], 'assignor'),
     sessionTimeoutMs: positive(options.sessionTimeoutMs, 15_000, 'sessionTimeoutMs'),
     readFrom: validateChoice(options.readFrom ?? 'leader', ['leader', 'nearest'], 'readFrom'),
+    isolation: validateChoice(options.isolation ?? 'committed', isolations, 'isolation'),
     rack: options.rack === '' ? undefined : options.rack,
     prefetchBytesMax: positive(options.prefetchBytesMax, 8 * 1024 * 1024, 'prefetchBytesMax'),
     slowHandlerMs: positive(options.slowHandlerMs, 30_000, 'slowHandlerMs'),

@@ -60,6 +60,7 @@ export class ConsumerPipeline {
       readFrom: settings.readFrom,
       rack: settings.rack,
       level: 'session',
+      isolation: settings.isolation,
       prefetchBytesMax: settings.prefetchBytesMax,
       isOpenEnded: true,
     });
@@ -253,7 +254,7 @@ export class ConsumerPipeline {
     const partition = partitionNumber(owned.partition);
     try {
       const target = { context: this.#context, topic, partition, signal: this.#stop.signal };
-      const start = await resolveStart(target, from);
+      const start = await resolveStart({ ...target, isolation: this.settings.isolation }, from);
       if (isSuperseded()) return;
       // Keep the tracker when skipping forward, because earlier records may still be in handlers.
       if (start.offset >= owned.next.offset) owned.skipTo(start);

@@ -45,7 +45,7 @@ export class OwnedPartition {
   #committedFinished: string;
   /** Records to skip, because an earlier owner or run handled them. A seek clears them. */
   readonly #finishedEarlier: Map<number, number>;
-  #lastHighWatermark: Offset | undefined;
+  #lastVisibleEnd: Offset | undefined;
   #seekId = Symbol('seek');
   #hasMoved = false;
   #isPaused = false;
@@ -131,9 +131,9 @@ export class OwnedPartition {
     return this.#isReassigned;
   }
 
-  /** Offsets from the oldest unhandled record to the high watermark of the last fetch. */
+  /** Offsets from the oldest unhandled record to the readable end as of the last fetch. */
   get lag(): number | undefined {
-    const end = this.#cursor?.highWatermark ?? this.#lastHighWatermark;
+    const end = this.#cursor?.visibleEnd ?? this.#lastVisibleEnd;
     if (end === undefined) return undefined;
     return Math.max(0, end - Math.max(this.#tracker.handled?.offset ?? 0, this.#skippedTo));
   }
@@ -225,7 +225,7 @@ export class OwnedPartition {
   /** Detaches and returns the current cursor. */
   closeCursor(): PartitionCursor | undefined {
     const { cursor } = this;
-    this.#lastHighWatermark = cursor?.highWatermark ?? this.#lastHighWatermark;
+    this.#lastVisibleEnd = cursor?.visibleEnd ?? this.#lastVisibleEnd;
     this.#cursor = undefined;
     return cursor;
   }

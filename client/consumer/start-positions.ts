@@ -131,7 +131,12 @@ async function openPartition(
   const { initialCount = countAtStart } = assigned;
   // A partition added after the group subscribed contains only records newer than "latest".
   const isNew = assigned.partition >= Math.min(countAtStart, initialCount);
-  const start = commit?.start ?? (await resolveStart(target, isNew ? 'earliest' : settings.from));
+  const start =
+    commit?.start ??
+    (await resolveStart(
+      { ...target, isolation: settings.isolation },
+      isNew ? 'earliest' : settings.from,
+    ));
   return new OwnedPartition(topic, assigned.partition, assigned.generation, start, {
     initialPartitionCount: initialCount,
     committed: commit?.start.offset,

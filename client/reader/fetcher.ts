@@ -30,6 +30,7 @@ import {
   toError,
   withPartition,
 } from './read-errors.ts';
+import type { Isolation } from './reader-options.ts';
 import {
   type AddressedReplica,
   canKeepReplica,
@@ -54,6 +55,7 @@ interface FetcherOptions {
   readonly readFrom: ReadFrom;
   readonly rack: string | undefined;
   readonly level: ReadLevel;
+  readonly isolation: Isolation;
   readonly prefetchBytesMax: number;
   /** Where to continue after OFFSET_OUT_OF_RANGE. Without it, that error is final. */
   readonly resetPosition?: (cursor: PartitionCursor) => Promise<ReadPosition>;
@@ -202,7 +204,8 @@ export class Fetcher {
     this.#statesByTag.delete(state.tag);
     state.tag = ++this.#lastTag;
     this.#statesByTag.set(state.tag, state);
-    connection.start(cursor.createRequest(this.#options.session, state.tag));
+    const { session, isolation } = this.#options;
+    connection.start(cursor.createRequest(session, state.tag, isolation));
     this.#replenishSoon();
   }
 
@@ -253,7 +256,7 @@ export class Fetcher {
       const { cursor } = state;
       const headers = scanBatches(bytes);
       const range = cursor.remaining;
-      cursor.advance(fetched, headers);
+      cursor.advance(fetched, headers, this.#options.isolation);
       state.hasResponse = true;
       state.failures = 0;
       state.lastError = undefined;

@@ -15,7 +15,7 @@ import { validateCount, validateOffset, validatePartition } from '../validation.
 import { listOffsetsTimeoutMs, type OffsetLevel } from './list-offsets-batcher.ts';
 import type { ReadPosition, ReadRange } from './partition-cursor.ts';
 import { isRetriable, type ReadFailure, toError, withPartition } from './read-errors.ts';
-import type { ReaderOptions, ReadStart } from './reader-options.ts';
+import type { Isolation, ReaderOptions, ReadStart } from './reader-options.ts';
 
 type OffsetSpec = NonNullable<OffsetQuery['at']>;
 
@@ -38,6 +38,8 @@ interface OffsetTarget {
   readonly signal: AbortSignal;
   /** Defaults to `leader`. */
   readonly level?: OffsetLevel;
+  /** Defaults to `committed`, for which the log ends at its last stable offset. */
+  readonly isolation?: Isolation | undefined;
   /** When to stop retrying. Defaults to `defaultTimeoutMs` per query. */
   readonly deadlineMs?: number;
 }
@@ -127,7 +129,16 @@ async function confirmEnd(
   position: ReadPosition,
 ): Promise<ReadPosition> {
   if (position.offset <= end.offset || target.level === 'linearizable') return end;
-  return fetchOffset({ ...target, level: 'linearizable' }, latestSpec);
+  return fetchEnd({ ...target, level: 'linearizable' });
+}
+
+/**
+ * The end of a bounded read. A linearizable one includes the open transactions and waits for them,
+ * because a commit is acknowledged before its markers are written.
+ */
+function fetchEnd(target: OffsetTarget): Promise<ReadPosition> {
+  const isolation = target.level === 'linearizable' ? 'uncommitted' : target.isolation;
+  return fetchOffset({ ...target, isolation }, latestSpec);
 }
 
 async function fetchOffset(target: OffsetTarget, spec: OffsetSpec): Promise<ReadPosition> {
@@ -143,7 +154,10 @@ async function findOffset(
   spec: OffsetSpec,
 ): Promise<ReadPosition | undefined> {
   const { context, topic, partition, signal, level = 'leader' } = target;
-  const query = { topicId: topic.topicId, topic: '', partition, at: spec };
+  // The log start offset does not depend on transactions, so its lookup must not wait for them.
+  const isStartProof = spec.kind === 'earliest' && level === 'linearizable';
+  const readUncommitted = target.isolation === 'uncommitted' || isStartProof || undefined;
+  const query = { topicId: topic.topicId, topic: '', partition, at: spec, readUncommitted };
   const { position } = await callLeader(target, (address) =>
     context.offsets.query(address, query, { level, signal }),
   );
@@ -240,7 +254,7 @@ export async function resolveRange(
   const isBounded = follow === false || to === 'latest' || (to !== undefined && 'last' in to);
   const [requested, reportedEnd] = await Promise.all([
     resolveStart(target, from),
-    isBounded ? resolveStart(target, 'latest') : undefined,
+    isBounded ? fetchEnd(target) : undefined,
   ]);
   const isFixed = typeof from !== 'string' && 'offset' in from;
   const confirmedEnd =

@@ -12,6 +12,7 @@ import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session.ts';
 import type { EpochStart } from './core/read-epochs.ts';
 import type { PartitionRange } from './read-record.ts';
+import type { Isolation } from './reader-options.ts';
 
 /** A position to start reading from. */
 export interface ReadPosition {
@@ -51,7 +52,7 @@ export class PartitionCursor {
   /** The epoch of the token in the last fetch request. */
   #tokenEpoch: LeaderEpoch | undefined;
   #isDone = false;
-  #highWatermark: Offset | undefined;
+  #visibleEnd: Offset | undefined;
 
   constructor(
     topic: TopicView,
@@ -74,9 +75,9 @@ export class PartitionCursor {
     return { topicId: topic.topicId, topic: topic.name, partition, from: this.#next, to: this.#to };
   }
 
-  /** The high watermark in the last response. */
-  get highWatermark(): Offset | undefined {
-    return this.#highWatermark;
+  /** The last stable offset in the last response, or its high watermark for an uncommitted read. */
+  get visibleEnd(): Offset | undefined {
+    return this.#visibleEnd;
   }
 
   get isAtEnd(): boolean {
@@ -112,9 +113,10 @@ export class PartitionCursor {
   }
 
   /** Advances past received batches. Throws POSITION_LOST if they do not continue the log. */
-  advance(fetched: PartitionBatches, headers: readonly BatchHeader[]): void {
+  advance(fetched: PartitionBatches, headers: readonly BatchHeader[], isolation: Isolation): void {
     this.#checkEpochs(headers);
-    this.#highWatermark = fetched.highWatermark;
+    const { highWatermark, lastStableOffset = highWatermark } = fetched;
+    this.#visibleEnd = isolation === 'committed' ? lastStableOffset : highWatermark;
     if (headers.length > 0) {
       this.#next = fetched.nextOffset;
       this.#epoch = fetched.nextEpoch;
@@ -123,7 +125,7 @@ export class PartitionCursor {
   }
 
   /** Builds the request that starts fetching at this position. */
-  createRequest(session: Session, tag: number): PartitionRead {
+  createRequest(session: Session, tag: number, isolation: Isolation): PartitionRead {
     const token = this.#token(session);
     this.#tokenEpoch = token?.leaderEpoch;
     return {
@@ -137,6 +139,7 @@ export class PartitionCursor {
       endEpoch: this.#to === undefined ? undefined : this.#toEpoch,
       maxBytes: 0,
       tag,
+      readUncommitted: isolation === 'uncommitted' || undefined,
     };
   }
 

@@ -47,6 +47,16 @@ export type ReadEnd =
       readonly last: number;
     };
 
+/**
+ * Which transactional records a read returns.
+ *
+ * - `committed`: only those of committed transactions. The read waits at an open transaction.
+ * - `uncommitted`: also those of open and aborted transactions.
+ */
+export type Isolation = 'committed' | 'uncommitted';
+
+export const isolations: readonly Isolation[] = ['committed', 'uncommitted'];
+
 /** Options for {@link Client.reader}. */
 export interface ReaderOptions<T extends string | Topic = string> {
   /** The name or definition of the topic to read. */
@@ -106,6 +116,11 @@ export interface ReaderOptions<T extends string | Topic = string> {
    */
   readonly level?: 'any' | 'session' | 'leader' | 'linearizable';
   /**
+   * Whether to return the records of open and aborted transactions.
+   * @defaultValue 'committed'
+   */
+  readonly isolation?: Isolation;
+  /**
    * How many bytes to fetch ahead, across all partitions.
    * @defaultValue 8 MiB
    */
@@ -129,6 +144,7 @@ const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
   readFrom: true,
   rack: true,
   level: true,
+  isolation: true,
   prefetchBytesMax: true,
   session: true,
   signal: true,
@@ -139,6 +155,7 @@ const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
 interface ReaderSettings {
   readonly readFrom: ReadFrom;
   readonly level: NonNullable<ReaderOptions['level']>;
+  readonly isolation: Isolation;
   readonly onOutOfRange: NonNullable<ReaderOptions['onOutOfRange']>;
   readonly prefetchBytesMax: number;
 }
@@ -164,6 +181,7 @@ export function readerSettings(options: ReaderOptions<string | Topic>): ReaderSe
         ? validateNodeId(readFrom)
         : validateChoice(readFrom, ['leader', 'nearest'], 'readFrom'),
     level: validateChoice(options.level ?? 'session', levels, 'level'),
+    isolation: validateChoice(options.isolation ?? 'committed', isolations, 'isolation'),
     onOutOfRange: validateChoice(
       options.onOutOfRange ?? 'fail',
       outOfRangePolicies,

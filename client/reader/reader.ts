@@ -80,7 +80,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
     options: ReaderOptions<string | Topic>,
     onClosed: () => void,
   ) {
-    const { readFrom, level, onOutOfRange, prefetchBytesMax } = readerSettings(options);
+    const { readFrom, level, isolation, onOutOfRange, prefetchBytesMax } = readerSettings(options);
     this.#context = context;
     this.#options = { ...options, topic: topicNameOf(options.topic) };
     this.#decoder = new RecordDecoder([options.topic], options.onInvalid);
@@ -94,6 +94,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
       readFrom,
       rack: options.rack,
       level,
+      isolation,
       prefetchBytesMax,
       ...(onOutOfRange === 'fail'
         ? {}
@@ -294,14 +295,27 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
   /** Resolves where to continue after OFFSET_OUT_OF_RANGE. */
   #resolveReset(cursor: PartitionCursor, policy: 'earliest' | 'latest'): Promise<ReadPosition> {
     const { topic, partition } = cursor;
-    const target = { context: this.#context, topic, partition, signal: this.#stop.signal };
+    const target = {
+      context: this.#context,
+      topic,
+      partition,
+      signal: this.#stop.signal,
+      isolation: this.#options.isolation,
+    };
     return retryIfUnbounded(this.#options, () => resolveStart(target, policy));
   }
 
   async #resolveRange(cursor: PartitionCursor, from: ReadStart): Promise<void> {
     const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
-    const target = { context: this.#context, topic, partition, signal: this.#stop.signal, level };
+    const target = {
+      context: this.#context,
+      topic,
+      partition,
+      signal: this.#stop.signal,
+      level,
+      isolation: this.#options.isolation,
+    };
     const range = await retryIfUnbounded(this.#options, () =>
       resolveRange(target, from, this.#options, this.#session),
     );

@@ -15,6 +15,10 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'log-record': async () => (await import('./targets/stored-files.ts')).logRecordTarget,
   'producer-snapshot': async () =>
     (await import('./targets/stored-files.ts')).producerSnapshotTarget,
+  'aborted-transaction': async () =>
+    (await import('./targets/stored-files.ts')).abortedTransactionTarget,
+  'transaction-marker': async () =>
+    (await import('./targets/stored-files.ts')).transactionMarkerTarget,
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,

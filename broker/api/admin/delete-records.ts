@@ -37,6 +37,12 @@ export async function deleteRecords(
     const message = `cannot delete records before offset ${beforeOffset}: the high watermark is ${highWatermark}`;
     throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { highWatermark } });
   }
+  // A rebuilt replica learns of open transactions only from their batches.
+  const { lastStableOffset } = replica;
+  if (beforeOffset > lastStableOffset) {
+    const message = `cannot delete records before offset ${beforeOffset} until the transaction at offset ${lastStableOffset} has ended`;
+    throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { facts: { lastStableOffset } });
+  }
   const localStart = await replica.deleteRecords(beforeOffset);
   let starts = new Map<NodeId, number>();
   const isDeletedEverywhere = (): boolean => {

@@ -17,6 +17,7 @@ import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { RequestContext } from '../request.ts';
 import { type PartitionData, PartitionReader, partitionOverheadBytes } from './partition-reader.ts';
 import { maxDiskReads, ReadScheduler } from './read-scheduler.ts';
+import { mergeAborts } from './transaction-filter.ts';
 
 export interface FetchLimits {
   readonly maxWaitMs: number;
@@ -45,8 +46,8 @@ export class DelayedFetch {
   readonly #softBytes: number;
   readonly #hardBytes: number;
   readonly #results = new Map<PartitionReader, PartitionData & { batches: Buffer[] }>();
-  /** Readers that ran out of data, with the high watermark at that moment. */
-  readonly #drained = new Map<PartitionReader, { isBehind: boolean; highWatermark: Offset }>();
+  /** Readers that ran out of data, with their visible end at that moment. */
+  readonly #drained = new Map<PartitionReader, { isBehind: boolean; end: Offset }>();
   readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
   readonly #proofs: Promise<void>[] = [];
   #bytes = 0;
@@ -200,7 +201,7 @@ export class DelayedFetch {
       case 'wait':
         this.#drained.set(reader, {
           isBehind: step.isBehind,
-          highWatermark: reader.replica.highWatermark,
+          end: reader.visibleEnd,
         });
         break;
       case 'proving':
@@ -235,7 +236,8 @@ export class DelayedFetch {
     batches.push(...buffers);
     this.#bytes += data.batchBytes;
     const batchBytes = data.batchBytes + (previous?.batchBytes ?? 0);
-    this.#results.set(reader, { ...data, batches, batchBytes });
+    const aborted = mergeAborts(previous?.aborted, data.aborted);
+    this.#results.set(reader, { ...data, batches, batchBytes, aborted });
   }
 
   /** What is left of the partition's own limit. */
@@ -245,16 +247,21 @@ export class DelayedFetch {
 
   /** The high watermark may have advanced since the last read, so `caughtUp` is checked again. */
   #finalResult(reader: PartitionReader): PartitionData {
-    const { highWatermark } = reader.replica;
+    const { highWatermark, lastStableOffset } = reader.replica;
     const result = this.#results.get(reader);
     if (result !== undefined) {
       if (highWatermark <= result.highWatermark) return result;
-      return { ...result, highWatermark, caughtUp: result.caughtUp && reader.isDone };
+      return {
+        ...result,
+        highWatermark,
+        lastStableOffset,
+        caughtUp: result.caughtUp && reader.isDone,
+      };
     }
     const drained = this.#drained.get(reader);
     if (drained?.isBehind === true) return reader.failedResult('NOT_CAUGHT_UP');
     // A reader that was skipped because the response was full is not known to be at the end.
-    const isAtEnd = drained !== undefined && highWatermark <= drained.highWatermark;
+    const isAtEnd = drained !== undefined && reader.visibleEnd <= drained.end;
     return reader.emptyResult(isAtEnd || reader.isDone);
   }
 }

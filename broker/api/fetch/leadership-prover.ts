@@ -8,6 +8,8 @@
  * 3. Wait until the high watermark reaches the epoch's start, which covers what earlier leaders
  *    acknowledged, and the log end offset as of the read, because `semi-sync` and `leader` writes
  *    are acknowledged above the high watermark.
+ * 4. For a committed read, wait until the last stable offset gets there too. A commit is
+ *    acknowledged before its markers are written, so any open transaction may be committed.
  *
  * All reads that arrive during one controller round trip share the next. A cancelled proof is
  * dropped at once, because a round trip can take seconds and no limit counts cancelled requests.
@@ -31,7 +33,13 @@ export interface LeadershipProverOptions {
 
 export type ProvedReplica = Pick<
   Partition,
-  'topicId' | 'partition' | 'leadership' | 'latestOffset' | 'logEndOffset' | 'onceChanged'
+  | 'topicId'
+  | 'partition'
+  | 'leadership'
+  | 'latestOffset'
+  | 'lastStableOffset'
+  | 'logEndOffset'
+  | 'onceChanged'
 >;
 
 export interface PendingProof {
@@ -43,6 +51,7 @@ export interface PendingProof {
 
 interface ProofRequest {
   readonly replica: ProvedReplica;
+  readonly readUncommitted: boolean;
   /** The log end offset and leader epoch when the request arrived. */
   readonly logEnd: Offset;
   readonly leaderEpoch: LeaderEpoch | undefined;
@@ -69,12 +78,16 @@ export class LeadershipProver {
     this.#options = options;
   }
 
-  prove(replica: ProvedReplica): PendingProof {
+  prove(
+    replica: ProvedReplica,
+    { readUncommitted = false }: { readonly readUncommitted?: boolean | undefined } = {},
+  ): PendingProof {
     const batch = (this.#nextBatch ??= this.#scheduleBatch());
     let request: ProofRequest;
     const done = new Promise<void>((resolve, reject) => {
       request = {
         replica,
+        readUncommitted,
         logEnd: replica.logEndOffset,
         leaderEpoch: replica.leadership?.epoch,
         deadlineMs: this.#newDeadline(),
@@ -130,6 +143,7 @@ export class LeadershipProver {
       // A deposed replica still has a high watermark, but it no longer covers all acknowledged
       // writes.
       if (replica.leadership !== leadership) throw notLeader();
+      if (!request.readUncommitted && replica.lastStableOffset < required) return false;
       return replica.latestOffset !== undefined && replica.latestOffset >= required;
     };
     const subscribe = (wake: () => void): (() => void) => {
@@ -137,10 +151,11 @@ export class LeadershipProver {
       return replica.onceChanged(wake);
     };
     if (await waitUntil(isSettled, { clock, deadlineMs, subscribe })) return;
-    throw new HighwaterError(
-      'NOT_CAUGHT_UP',
-      `the high watermark did not reach offset ${required} within ${proofTimeoutMs} ms; a follower may be down or lagging`,
-    );
+    const message =
+      (replica.latestOffset ?? -1) < required
+        ? `the high watermark did not reach offset ${required} within ${proofTimeoutMs} ms; a follower may be down or lagging`
+        : `the transaction at offset ${replica.lastStableOffset} did not end within ${proofTimeoutMs} ms`;
+    throw new HighwaterError('NOT_CAUGHT_UP', message);
   }
 
   #newDeadline(): number {

@@ -27,6 +27,8 @@ export interface OffsetQuery extends PartitionRef {
     | 'max-timestamp'
     | number
     | { readonly endOfEpoch: LeaderEpoch };
+  /** Makes the log end at the high watermark instead of the last stable offset. */
+  readonly readUncommitted?: boolean | undefined;
   /** If set, the query fails unless the partition is in this leader epoch. */
   readonly leaderEpoch?: LeaderEpoch | undefined;
 }
@@ -127,7 +129,7 @@ export class OffsetsApi {
         return { topicId, partition, failure };
       }
       if (lookup.level === 'linearizable') {
-        const proof = prover.prove(replica);
+        const proof = prover.prove(replica, query);
         lookup.proofs.push(proof);
         await proof.done;
       }
@@ -143,18 +145,21 @@ export class OffsetsApi {
 
   async #locate(
     replica: Partition,
-    { target }: OffsetQuery,
+    { target, readUncommitted = false }: OffsetQuery,
     { queueSlots, searchCutoff }: Lookup,
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
-    const { log, highWatermark, latestOffset } = replica;
+    const { log } = replica;
+    const below = readUncommitted ? replica.highWatermark : replica.lastStableOffset;
+    const isEndKnown =
+      replica.latestOffset !== undefined && (readUncommitted || log.lastStableOffset !== undefined);
     if (target === 'earliest') return { position: withEpoch(replica, log.startOffset) };
     if (typeof target === 'object') {
       const end = replica.endOfEpoch(target.endOfEpoch);
       return end === undefined ? {} : { position: { offset: end.offset, leaderEpoch: end.epoch } };
     }
-    if (target === 'max-timestamp' && latestOffset === undefined) throw highWatermarkUnknown();
+    if (target === 'max-timestamp' && !isEndKnown) throw highWatermarkUnknown();
     if (target !== 'latest') {
-      const scope = { log, inspector: this.#options.inspector, below: highWatermark };
+      const scope = { log, inspector: this.#options.inspector, below };
       const search = () =>
         target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
       const found = await queueSlots.run(() => this.#searches.run(search, searchCutoff.signal));
@@ -162,8 +167,8 @@ export class OffsetsApi {
         return { position: withEpoch(replica, found.offset), timestamp: found.timestamp };
     }
     // A new leader cannot report "no such record" either: it may be above its high watermark.
-    if (latestOffset === undefined) throw highWatermarkUnknown();
-    return target === 'latest' ? { position: withEpoch(replica, latestOffset) } : {};
+    if (!isEndKnown) throw highWatermarkUnknown();
+    return target === 'latest' ? { position: withEpoch(replica, below) } : {};
   }
 }
 

@@ -6,7 +6,9 @@ import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Position } from '../../replication/core/reading.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { AbortedTransaction } from '../../storage/core/transaction-index.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
+import type { CommittedRead } from '../../storage/log/log-transactions.ts';
 import {
   type HostedPartition,
   type HostedPartitions,
@@ -16,6 +18,7 @@ import {
 } from '../hosted-partitions.ts';
 import { createFailure, errorToFailure, type Failure } from '../request.ts';
 import type { LeadershipProver, PendingProof } from './leadership-prover.ts';
+import { hideTransactions, listAborts } from './transaction-filter.ts';
 
 /**
  * - `any`: whatever this replica has below its high watermark.
@@ -50,6 +53,10 @@ export interface PartitionRead extends PartitionRef {
   readonly maxBytes: number;
   /** Echoed in every result, so that a client can discard results from before a seek. */
   readonly tag?: number | undefined;
+  /** Reads up to the high watermark, including the records of open and aborted transactions. */
+  readonly readUncommitted?: boolean | undefined;
+  /** Returns markers and aborted batches as stored, for a client that filters by `aborted`. */
+  readonly listsAborts?: boolean;
 }
 
 export interface PartitionData {
@@ -59,11 +66,15 @@ export interface PartitionData {
   readonly batches: readonly Buffer[];
   readonly batchBytes: number;
   readonly highWatermark: Offset;
+  /** Absent in the results of a broker that predates transactions. */
+  readonly lastStableOffset?: Offset | undefined;
+  /** With `listsAborts`: the aborted transactions among the batches, if there are any. */
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
   readonly logStartOffset: Offset;
   /** The `offset` and `offsetEpoch` for the next read. */
   readonly nextOffset: Offset;
   readonly nextEpoch: LeaderEpoch | undefined;
-  /** Whether the read has reached the high watermark or its `endOffset`. */
+  /** Whether the read has reached its `endOffset`, or everything that it may see for now. */
   readonly caughtUp: boolean;
   readonly failure?: Failure;
   readonly tag: number | undefined;
@@ -119,11 +130,16 @@ export class PartitionReader {
   /** Set when the requested end offset lies inside the next batch. */
   #isOnLastBatch = false;
   /** The outcome of the last asynchronous step, for the next step to return. */
-  #prefetched: LogRead | undefined;
+  #prefetched: CommittedRead | undefined;
   #failure: Failure | undefined;
   #truncationCount = 0;
   /** A linearizable read proves leadership once, before its first batch. */
   #isProved = false;
+  /**
+   * The offset that the session or the leadership proof requires. Stable records are served while an
+   * open transaction holds the LSO below it, but the reader does not count as caught up.
+   */
+  #requiredEnd: number;
 
   constructor(
     { topic, replica }: HostedPartition,
@@ -139,6 +155,23 @@ export class PartitionReader {
     this.#dependencies = dependencies;
     this.#nextOffset = request.offset;
     this.#epoch = request.offsetEpoch === 0 ? undefined : request.offsetEpoch;
+    this.#requiredEnd = this.#token()?.offset ?? 0;
+  }
+
+  /** The offset below which this reader may currently read. */
+  get visibleEnd(): Offset {
+    return this.#isCommitted ? this.replica.lastStableOffset : this.replica.highWatermark;
+  }
+
+  get #isCommitted(): boolean {
+    return this.#request.readUncommitted !== true;
+  }
+
+  get #awaitsTransactions(): boolean {
+    const { log } = this.replica;
+    return (
+      this.#isCommitted && log.hasTransactions && (log.lastStableOffset ?? -1) < this.#requiredEnd
+    );
   }
 
   /** True once a bounded read has reached its end offset. */
@@ -160,12 +193,13 @@ export class PartitionReader {
       position: toPosition(this.#nextOffset, this.#epoch),
       token: this.#token(),
       end: toPosition(this.#request.endOffset, this.#request.endEpoch),
+      lastStableOffset: this.visibleEnd,
     });
     switch (verdict.kind) {
       case 'serve':
         return this.#read(verdict, limits);
       case 'wait':
-        return verdict;
+        return this.#awaitsTransactions ? { kind: 'wait', isBehind: true } : verdict;
       case 'rejected':
         return this.#fail(this.#explainRejection(verdict.code));
       case 'position-lost': {
@@ -193,9 +227,13 @@ export class PartitionReader {
     const { endOffset = range.upTo } = this.#request;
     const below = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
     const maxBytes = Math.min(softBytes, this.maxBytes);
-    const read = prefetched ?? this.replica.log.borrow(range.from, { maxBytes, below });
-    if (read instanceof Promise)
-      return { kind: 'reading', done: this.#awaitDisk(read), requestedBytes: maxBytes };
+    const { log } = this.replica;
+    const stored =
+      prefetched ?? log.borrow(range.from, { maxBytes, below, isCommitted: this.#isCommitted });
+    if (stored instanceof Promise)
+      return { kind: 'reading', done: this.#awaitDisk(stored), requestedBytes: maxBytes };
+    const isHiding = log.hasTransactions && this.#request.listsAborts !== true;
+    const read = isHiding ? hideTransactions(stored) : stored;
     if (read.bytes === 0) {
       if (below >= range.upTo) return { kind: 'wait', isBehind: false };
       // The end offset is inside the next batch, so read exactly that batch.
@@ -212,12 +250,13 @@ export class PartitionReader {
       read.buffers,
       read.bytes,
       read.endOffset >= range.upTo || this.isDone,
+      listAborts(read),
     );
     const records = read.endOffset - range.from;
     return { kind: 'batches', data, read, records, isFromDisk: prefetched !== undefined };
   }
 
-  async #awaitDisk(reading: Promise<LogRead>): Promise<number> {
+  async #awaitDisk(reading: Promise<CommittedRead>): Promise<number> {
     try {
       this.#prefetched = await reading;
       return retainedBytes(this.#prefetched.buffers);
@@ -236,7 +275,9 @@ export class PartitionReader {
   }
 
   #prove(): ReadStep {
-    const { done, cancel } = this.#dependencies.prover.prove(this.replica);
+    const { done, cancel } = this.#dependencies.prover.prove(this.replica, {
+      readUncommitted: true,
+    });
     return { kind: 'proving', done: this.#awaitProof(done), cancel };
   }
 
@@ -244,6 +285,7 @@ export class PartitionReader {
     try {
       await proof;
       this.#isProved = true;
+      this.#requiredEnd = Math.max(this.#requiredEnd, this.replica.highWatermark);
     } catch (error) {
       this.#failure = errorToFailure(
         withLeaderHint(error, this.#dependencies.partitions, this.#request),
@@ -292,17 +334,25 @@ export class PartitionReader {
     return { kind: 'failed', data: { ...this.emptyResult(false), failure } };
   }
 
-  #result(batches: readonly Buffer[], batchBytes: number, isCaughtUp: boolean): PartitionData {
+  #result(
+    batches: readonly Buffer[],
+    batchBytes: number,
+    isCaughtUp: boolean,
+    aborted?: readonly AbortedTransaction[],
+  ): PartitionData {
+    const isEndCurrent = this.replica.isHighWatermarkCurrent && !this.#awaitsTransactions;
     return {
       topicId: this.topic.topicId,
       partition: this.replica.partition,
       batches,
       batchBytes,
       highWatermark: this.replica.highWatermark,
+      lastStableOffset: this.replica.lastStableOffset,
+      aborted,
       logStartOffset: this.replica.log.startOffset,
       nextOffset: this.#nextOffset,
       nextEpoch: this.#epoch ?? this.#committedEpoch(),
-      caughtUp: isCaughtUp && (this.isDone || this.replica.isHighWatermarkCurrent),
+      caughtUp: isCaughtUp && (this.isDone || isEndCurrent),
       tag: this.#request.tag,
     };
   }

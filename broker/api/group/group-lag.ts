@@ -14,6 +14,7 @@ import { classicPartitions, groupTopics } from '../../coordinator/group/subscrip
 import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { readDeleteHorizon } from '../../storage/cleaner/batch-rewrite.ts';
+import { hasVisibleRecords } from '../fetch/transaction-filter.ts';
 import type { HostedPartitions, PartitionRef } from '../hosted-partitions.ts';
 
 /** The measurements are absent if this broker has no current replica, or ran out of time. */
@@ -22,6 +23,8 @@ export interface PartitionLag extends PartitionRef {
   readonly member: string;
   readonly committedOffset: Offset | undefined;
   readonly highWatermark?: Offset;
+  /** Lag is measured up to here, since a consumer cannot read past an open transaction. */
+  readonly lastStableOffset?: Offset;
   readonly lagRecords?: number;
   readonly lagBytes?: number | undefined;
   /** The age of the batch that holds the first unprocessed record. */
@@ -31,6 +34,10 @@ export interface PartitionLag extends PartitionRef {
 interface GroupPosition extends Pick<PartitionLag, 'member' | 'committedOffset'> {
   readonly key: PartitionKey;
 }
+
+/** How much of the log is searched for a record before a small lag is believed. */
+const maxSkippedBytes = 16 * 1024;
+const noLag = { lagRecords: 0, lagBytes: 0, lagMs: 0 } as const;
 
 /** Captures the group's position in every partition of its subscribed or committed topics. */
 export function snapshotPositions(group: GroupState, image: MetadataImage): GroupPosition[] {
@@ -86,10 +93,9 @@ export async function measureGroupLag(
 export function withRecordLag(lag: PartitionLag, replica: Partition | undefined): PartitionLag {
   // A replica that is out of sync, or has an old high watermark, would understate the lag.
   if (replica?.isInIsr !== true || !replica.isHighWatermarkCurrent) return lag;
-  const { highWatermark } = replica;
-  const from = Math.max(replica.log.startOffset, lag.committedOffset ?? 0);
-  if (from < highWatermark) return { ...lag, highWatermark, lagRecords: highWatermark - from };
-  return { ...lag, highWatermark, lagRecords: 0, lagBytes: 0, lagMs: 0 };
+  const { highWatermark, lastStableOffset } = replica;
+  const lagRecords = lastStableOffset - Math.max(replica.log.startOffset, lag.committedOffset ?? 0);
+  return { ...lag, highWatermark, lastStableOffset, ...(lagRecords > 0 ? { lagRecords } : noLag) };
 }
 
 export async function withByteAndTimeLag(
@@ -97,15 +103,27 @@ export async function withByteAndTimeLag(
   replica: Partition | undefined,
   clock: Clock,
 ): Promise<PartitionLag> {
-  const { highWatermark, lagRecords = 0 } = lag;
-  if (replica === undefined || highWatermark === undefined) return lag;
-  const from = offset(highWatermark - lagRecords);
+  const { lastStableOffset: end, lagRecords = 0 } = lag;
+  if (replica === undefined || end === undefined) return lag;
+  const from = offset(end - lagRecords);
+  if (replica.log.hasTransactions && (await hasNoRecords(replica, from, end).catch(() => false)))
+    return { ...lag, ...noLag };
   const [timestamp, lagBytes] = await Promise.all([
-    tryMeasure(() => batchTimestamp(replica, from, highWatermark)),
-    tryMeasure(() => replica.log.bytesBetween(from, highWatermark)),
+    tryMeasure(() => batchTimestamp(replica, from, end)),
+    tryMeasure(() => replica.log.bytesBetween(from, end)),
   ]);
   const lagMs = timestamp === undefined ? undefined : Math.max(0, clock.wall() - timestamp);
   return { ...lag, lagBytes, lagMs };
+}
+
+/** A consumer that commits the offset after its last record stays in front of the marker. */
+async function hasNoRecords(replica: Partition, from: Offset, below: Offset): Promise<boolean> {
+  const read = await replica.log.borrow(from, {
+    maxBytes: maxSkippedBytes,
+    below,
+    isCommitted: true,
+  });
+  return read.endOffset >= below && !hasVisibleRecords(read);
 }
 
 /** A corrupt or deleted range loses one measurement. The others are still valid. */

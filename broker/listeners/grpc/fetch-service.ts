@@ -80,9 +80,9 @@ function decodeLevel(level: wire.ReadLevel): ReadLevel | undefined {
   return level === 'unspecified' ? undefined : level;
 }
 
-function decodeQuery({ topicId, topic, partition, at }: wire.OffsetQuery): OffsetQuery {
+function decodeQuery({ at, ...query }: wire.OffsetQuery): OffsetQuery {
   const target = at?.kind === 'timestamp' ? at.value : (at?.kind ?? 'latest');
-  return { topicId, topic, partition, target };
+  return { ...query, target };
 }
 
 /** On the wire, the batches of all partitions follow each other in one field. */

@@ -86,7 +86,10 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
   return { responses, nodeEndpoints: hints.endpoints() };
 }
 
-function planReads(routing: RoutingApi, { topics, rackId }: Request): PlannedRead[] {
+function planReads(
+  routing: RoutingApi,
+  { topics, rackId, isolationLevel }: Request,
+): PlannedRead[] {
   return topics.flatMap(({ topic, topicId, partitions }) => {
     const ref = toTopicRef(topic, topicId);
     const isInternal = routing.isInternal(ref);
@@ -98,6 +101,8 @@ function planReads(routing: RoutingApi, { topics, rackId }: Request): PlannedRea
           offset: fetchOffset as Offset,
           leaderEpoch: toKnownEpoch(currentLeaderEpoch),
           maxBytes: Math.max(1, partitionMaxBytes),
+          readUncommitted: isolationLevel === 0,
+          listsAborts: true,
         };
         const redirectTo = rackId === '' ? undefined : routing.nearbyFollower(read, rackId);
         if (redirectTo === undefined && !isInternal) return read;
@@ -126,7 +131,8 @@ function partitionResponse(
   return {
     partitionIndex: partition,
     highWatermark,
-    lastStableOffset: highWatermark,
+    lastStableOffset: data.lastStableOffset,
+    abortedTransactions: read.readUncommitted ? null : (data.aborted ?? []),
     logStartOffset,
     preferredReadReplica: read.redirectTo,
     records: data.batches,

@@ -53,11 +53,12 @@ function alwaysFailing(error: HighwaterError): NextResult {
   return () => ({ failure });
 }
 
-function listQueries({ topics }: ListRequest): OffsetQuery[] {
+function listQueries({ topics, isolationLevel }: ListRequest): OffsetQuery[] {
   return topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => ({
       ...toPartitionRef(toTopicRef(name), partitionIndex),
       leaderEpoch: toKnownEpoch(currentLeaderEpoch),
+      readUncommitted: isolationLevel === 0,
       target: timestamp >= 0 ? timestamp : (specialTargets.get(timestamp) ?? noRecord),
     })),
   );

@@ -27,6 +27,8 @@ export interface ReadRequest {
   readonly token: Position | undefined;
   /** The end of a bounded read. The read fails if it has been truncated away. */
   readonly end?: Position | undefined;
+  /** For a committed read: nothing at or above this offset is served. */
+  readonly lastStableOffset?: Offset | undefined;
 }
 
 /**
@@ -59,8 +61,9 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
   // Serving from behind the session token would hide what the client has already seen (rule 6.10).
   const isBehind = request.token !== undefined && request.token.offset > watermark;
   if (isBehind) return { kind: 'wait', isBehind: true };
-  if (request.offset < watermark) return { kind: 'serve', from: request.offset, upTo: watermark };
-  if (request.offset === watermark) return { kind: 'wait', isBehind: false };
+  const upTo = offset(Math.min(watermark, request.lastStableOffset ?? Infinity));
+  if (request.offset < upTo) return { kind: 'serve', from: request.offset, upTo };
+  if (request.offset <= watermark) return { kind: 'wait', isBehind: false };
   return request.offset > log.end && knowsEnd(state, request)
     ? { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' }
     : { kind: 'wait', isBehind: true };

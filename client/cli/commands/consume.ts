@@ -2,7 +2,7 @@
 import type { Client } from '../../client.ts';
 import type { ConsumerEvent } from '../../consumer/consumer-options.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
-import type { ReaderOptions, ReadStart } from '../../reader/reader-options.ts';
+import { isolations, type ReaderOptions, type ReadStart } from '../../reader/reader-options.ts';
 import { raceAbort } from '../../waiting.ts';
 import {
   choiceOption,
@@ -65,6 +65,12 @@ export const consumeCommand: Command = {
       value: 'LEVEL',
       description: `Read consistency level: ${levels.join(', ')}.`,
       default: 'session',
+    },
+    {
+      name: 'isolation',
+      value: 'LEVEL',
+      description: 'committed, or uncommitted to include open and aborted transactions.',
+      default: 'committed',
     },
     ...clusterOptions,
   ],
@@ -146,7 +152,13 @@ async function printAsMember(
   group: string,
 ): Promise<void> {
   const output = new RecordOutput(context);
-  const { topic, from, readFrom = 'leader', rack = '' } = readerOptions(context);
+  const {
+    topic,
+    from,
+    readFrom = 'leader',
+    rack = '',
+    isolation = 'committed',
+  } = readerOptions(context);
   const conflicting = ['to', 'partition', 'level'].find((name) => context.has(name));
   if (conflicting !== undefined)
     throw new UsageError(`--group cannot be combined with --${conflicting}`);
@@ -172,6 +184,7 @@ async function printAsMember(
     from,
     readFrom,
     rack,
+    isolation,
     autoCommit: true,
     signal,
     onEvent,
@@ -196,6 +209,7 @@ function readerOptions(context: CommandContext): ReaderOptions {
     topic,
     from: positionOption(context, 'from') ?? 'earliest',
     follow: context.has('follow'),
+    isolation: choiceOption(context, 'isolation', isolations) ?? 'committed',
     readFrom: parseReadFrom(context.option('read-from') ?? 'leader'),
     signal: context.signal,
     ...(partition === undefined ? {} : { partition }),

@@ -13,17 +13,22 @@ import {
   readBlockHeader,
 } from '../../../broker/storage/flush/journal-format.ts';
 import {
+  decodeAbortedTransaction,
   decodeLogMetadata,
   decodeProducers,
+  encodeAbortedTransaction,
   encodeLogMetadata,
   encodeProducers,
   newLogMetadata,
 } from '../../../broker/storage/log-metadata.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { decodeMarker, encodeMarker } from '../../../proto/records/control-batch.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import type { FuzzTarget } from '../runner.ts';
 import { checkDecoder } from './decoder-invariants.ts';
+import { repairBatch } from './record-batch.ts';
 
 /** The checkpoint of a log. */
 export const logRecordTarget: FuzzTarget = {
@@ -53,6 +58,15 @@ export const producerSnapshotTarget: FuzzTarget = {
       { ...head, producers: packProducers([{ ...entry, batches: [batch] }]) },
       {
         ...head,
+        producers: packProducers([{ ...entry, batches: [] }]),
+        transactions: {
+          open: [{ producerId: 5, producerEpoch: 0, firstOffset: 100, openedAtMs: 7 }],
+          unstable: [{ firstOffset: 90, markerOffset: 150 }],
+          unsavedAborts: [],
+        },
+      },
+      {
+        ...head,
         producers: packProducers(
           [1, 2, 3].map(() => ({ ...entry, batches: [batch, batch, batch] })),
         ),
@@ -61,6 +75,42 @@ export const producerSnapshotTarget: FuzzTarget = {
   },
   repair: repairTrailingCrc,
   check: (input) => checkDecoder({ decode: decodeProducers, encode: encodeProducers }, input),
+};
+
+/** An entry in the table of aborted transactions. */
+export const abortedTransactionTarget: FuzzTarget = {
+  name: 'aborted-transaction',
+  async seeds() {
+    return [
+      encodeAbortedTransaction({
+        producerId: 5,
+        firstOffset: 90,
+        markerOffset: 150,
+        laterStart: 100,
+      }),
+    ];
+  },
+  repair: repairTrailingCrc,
+  check: (input) =>
+    checkDecoder({ decode: decodeAbortedTransaction, encode: encodeAbortedTransaction }, input),
+};
+
+/** A control batch, as replication and recovery decode it. */
+export const transactionMarkerTarget: FuzzTarget = {
+  name: 'transaction-marker',
+  async seeds() {
+    return (['commit', 'abort'] as const).map((outcome) =>
+      encodeMarker({ producerId: 5, producerEpoch: 1, coordinatorEpoch: 2, outcome }, 1),
+    );
+  },
+  repair: repairBatch,
+  check(input) {
+    const decode = (bytes: Buffer) => {
+      const header = readBatchHeader(bytes, 0);
+      return header.kind === 'batch' ? decodeMarker(bytes, header) : undefined;
+    };
+    checkDecoder({ decode, encode: (marker) => encodeMarker(marker, 1) }, input);
+  },
 };
 
 const key = {

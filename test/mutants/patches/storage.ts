@@ -74,7 +74,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/log/partition-log.ts',
-        find: 'nowMs), highWatermark: this.highWatermark',
+        find: 'nowMs), highWatermark: this.transactions.lastStableOffset ?? this.logStartOffset',
         replace: 'nowMs), highWatermark: this.#logEndOffset',
       },
       {
@@ -91,7 +91,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/cleaner/log-compactor.ts',
-        find: 'Math.min(log.highWatermark, this.#highWatermark)',
+        find: 'Math.min(log.transactions.lastStableOffset ?? 0, this.#highWatermark)',
         replace: 'log.logEndOffset',
       },
     ],
@@ -392,9 +392,9 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/core/producer-state.ts',
-        find: 'return checkSequence(entry.batches(), batch);',
-        replace: `const verdict = checkSequence(entry.batches(), batch);
-          return verdict.kind === 'reject' ? append : verdict;`,
+        find: 'const verdict = checkSequence(entry.batches(), batch);',
+        replace: `const checked = checkSequence(entry.batches(), batch);
+          const verdict = checked.kind === 'reject' ? append : checked;`,
       },
     ],
   },

@@ -71,7 +71,11 @@ describe('checkProducedBatch', () => {
     ['more records than offsets', int32(layout.recordCount, 6), 'CORRUPT_BATCH'],
     ['a negative offset delta', int32(layout.lastOffsetDelta, -1), 'CORRUPT_BATCH'],
     ['a control bit', attributes(attributeBits.control), 'INVALID_RECORD'],
-    ['a transaction', attributes(attributeBits.transactional), 'INVALID_RECORD'],
+    [
+      'a forged transaction marker',
+      attributes(attributeBits.transactional | attributeBits.control),
+      'INVALID_RECORD',
+    ],
     ['log append time', attributes(attributeBits.logAppendTime), 'INVALID_RECORD'],
     ['a delete horizon', attributes(attributeBits.deleteHorizon), 'INVALID_RECORD'],
     ['an unknown attribute', attributes(1 << 15), 'INVALID_RECORD'],

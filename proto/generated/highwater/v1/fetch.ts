@@ -92,6 +92,8 @@ export interface PartitionRead {
    * log has since been truncated below that offset, the read fails with POSITION_LOST instead of
    * waiting. */
   readonly endEpoch?: LeaderEpoch | undefined;
+  /** Read up to the high watermark, including the records of open and aborted transactions. */
+  readonly readUncommitted?: boolean | undefined;
 }
 
 export const PartitionRead = {
@@ -106,6 +108,7 @@ export const PartitionRead = {
     if (message.maxBytes !== 0) writer.uint32(64).uint32(message.maxBytes);
     if (message.tag !== undefined) writer.uint32(72).uint32(message.tag);
     if (message.endEpoch !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.endEpoch);
+    if (message.readUncommitted !== undefined) writer.uint32(160).bool(message.readUncommitted);
     return writer;
   },
   encode(message: PartitionRead): readonly Uint8Array[] {
@@ -122,6 +125,7 @@ export const PartitionRead = {
     let maxBytes_: number = 0;
     let tag_: number | undefined = undefined;
     let endEpoch_: LeaderEpoch | undefined = undefined;
+    let readUncommitted_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -135,11 +139,12 @@ export const PartitionRead = {
         case 64: maxBytes_ = reader.uint32(); break;
         case 72: tag_ = reader.uint32(); break;
         case 80: endEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'end_epoch'), 'end_epoch'); break;
+        case 160: readUncommitted_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, offset: offset_, offsetEpoch: offsetEpoch_, token: token_, endOffset: endOffset_, maxBytes: maxBytes_, tag: tag_, endEpoch: endEpoch_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, offset: offset_, offsetEpoch: offsetEpoch_, token: token_, endOffset: endOffset_, maxBytes: maxBytes_, tag: tag_, endEpoch: endEpoch_, readUncommitted: readUncommitted_ };
   },
   decode(bytes: Uint8Array): PartitionRead {
     return decodeMessage('PartitionRead', bytes, (reader) => PartitionRead.read(reader, reader.len));
@@ -285,13 +290,16 @@ export interface PartitionBatches {
    * absent if neither the request nor this replica provides it. */
   readonly nextEpoch?: LeaderEpoch | undefined;
   /** True if everything below the current high watermark, or below `end_offset`, has been delivered.
-   * After a failover, the high watermark counts only once it reaches the start of the new epoch. */
+   * After a failover, the high watermark counts only once it reaches the start of the new epoch.
+   * Without `read_uncommitted`, the last stable offset takes its place. */
   readonly caughtUp: boolean;
   /** Set if this partition failed. Other partitions are unaffected. If thousands fail in one Fetch,
    * the later failures carry only their code. */
   readonly failure?: Failure | undefined;
   /** The `tag` of the corresponding PartitionRead. */
   readonly tag?: number | undefined;
+  /** The first offset of the oldest unfinished transaction, or else the high watermark. */
+  readonly lastStableOffset?: Offset | undefined;
 }
 
 export const PartitionBatches = {
@@ -306,6 +314,7 @@ export const PartitionBatches = {
     if (message.caughtUp) writer.uint32(64).bool(message.caughtUp);
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(74).fork()).ldelim();
     if (message.tag !== undefined) writer.uint32(80).uint32(message.tag);
+    if (message.lastStableOffset !== undefined) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
     return writer;
   },
   encode(message: PartitionBatches): readonly Uint8Array[] {
@@ -322,6 +331,7 @@ export const PartitionBatches = {
     let caughtUp_: boolean = false;
     let failure_: Failure | undefined = undefined;
     let tag_: number | undefined = undefined;
+    let lastStableOffset_: Offset | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -335,11 +345,12 @@ export const PartitionBatches = {
         case 64: caughtUp_ = reader.bool(); break;
         case 74: failure_ = Failure.read(reader, beginNested(reader)); break;
         case 80: tag_ = reader.uint32(); break;
+        case 160: lastStableOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'last_stable_offset'), 'last_stable_offset'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partition: partition_, batchBytes: batchBytes_, highWatermark: highWatermark_, logStartOffset: logStartOffset_, nextOffset: nextOffset_, nextEpoch: nextEpoch_, caughtUp: caughtUp_, failure: failure_, tag: tag_ };
+    return { topicId: topicId_, partition: partition_, batchBytes: batchBytes_, highWatermark: highWatermark_, logStartOffset: logStartOffset_, nextOffset: nextOffset_, nextEpoch: nextEpoch_, caughtUp: caughtUp_, failure: failure_, tag: tag_, lastStableOffset: lastStableOffset_ };
   },
   decode(bytes: Uint8Array): PartitionBatches {
     return decodeMessage('PartitionBatches', bytes, (reader) => PartitionBatches.read(reader, reader.len));
@@ -384,6 +395,8 @@ export interface OffsetQuery {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
+  /** Search up to the high watermark instead of the last stable offset. */
+  readonly readUncommitted?: boolean | undefined;
   readonly at: { readonly kind: 'earliest'; readonly value: boolean } | { readonly kind: 'latest'; readonly value: boolean } | { readonly kind: 'timestamp'; readonly value: number } | undefined;
 }
 
@@ -392,6 +405,7 @@ export const OffsetQuery = {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.topic.length > 0) writer.uint32(18).string(message.topic);
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
+    if (message.readUncommitted !== undefined) writer.uint32(160).bool(message.readUncommitted);
     if (message.at?.kind === 'earliest') writer.uint32(32).bool(message.at.value);
     if (message.at?.kind === 'latest') writer.uint32(40).bool(message.at.value);
     if (message.at?.kind === 'timestamp') writeVarint64(writer.uint32(48), 'int64', message.at.value);
@@ -404,6 +418,7 @@ export const OffsetQuery = {
     let topicId_: TopicId = '' as TopicId;
     let topic_: string = '';
     let partition_: PartitionNumber = 0 as PartitionNumber;
+    let readUncommitted_: boolean | undefined = undefined;
     let at_: OffsetQuery['at'];
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -411,6 +426,7 @@ export const OffsetQuery = {
         case 10: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
         case 18: topic_ = countValue(reader.string()); break;
         case 24: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
+        case 160: readUncommitted_ = reader.bool(); break;
         case 32: at_ = { kind: 'earliest', value: reader.bool() }; break;
         case 40: at_ = { kind: 'latest', value: reader.bool() }; break;
         case 48: at_ = { kind: 'timestamp', value: readVarint64(reader, 'int64', 'timestamp') }; break;
@@ -418,7 +434,7 @@ export const OffsetQuery = {
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, at: at_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, readUncommitted: readUncommitted_, at: at_ };
   },
   decode(bytes: Uint8Array): OffsetQuery {
     return decodeMessage('OffsetQuery', bytes, (reader) => OffsetQuery.read(reader, reader.len));
@@ -595,6 +611,8 @@ export interface PartitionRecords {
   readonly failure?: Failure | undefined;
   /** The `tag` of the corresponding PartitionRead. */
   readonly tag?: number | undefined;
+  /** The first offset of the oldest unfinished transaction, or else the high watermark. */
+  readonly lastStableOffset?: Offset | undefined;
 }
 
 export const PartitionRecords = {
@@ -609,6 +627,7 @@ export const PartitionRecords = {
     if (message.caughtUp) writer.uint32(64).bool(message.caughtUp);
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(74).fork()).ldelim();
     if (message.tag !== undefined) writer.uint32(80).uint32(message.tag);
+    if (message.lastStableOffset !== undefined) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
     return writer;
   },
   encode(message: PartitionRecords): readonly Uint8Array[] {
@@ -625,6 +644,7 @@ export const PartitionRecords = {
     let caughtUp_: boolean = false;
     let failure_: Failure | undefined = undefined;
     let tag_: number | undefined = undefined;
+    let lastStableOffset_: Offset | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -638,11 +658,12 @@ export const PartitionRecords = {
         case 64: caughtUp_ = reader.bool(); break;
         case 74: failure_ = Failure.read(reader, beginNested(reader)); break;
         case 80: tag_ = reader.uint32(); break;
+        case 160: lastStableOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'last_stable_offset'), 'last_stable_offset'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partition: partition_, records: records_, highWatermark: highWatermark_, logStartOffset: logStartOffset_, nextOffset: nextOffset_, nextEpoch: nextEpoch_, caughtUp: caughtUp_, failure: failure_, tag: tag_ };
+    return { topicId: topicId_, partition: partition_, records: records_, highWatermark: highWatermark_, logStartOffset: logStartOffset_, nextOffset: nextOffset_, nextEpoch: nextEpoch_, caughtUp: caughtUp_, failure: failure_, tag: tag_, lastStableOffset: lastStableOffset_ };
   },
   decode(bytes: Uint8Array): PartitionRecords {
     return decodeMessage('PartitionRecords', bytes, (reader) => PartitionRecords.read(reader, reader.len));
@@ -697,7 +718,9 @@ export const FetchedRecord = {
   },
 };
 
-/** Reads records. Any replica can serve reads, and returns only records below its high watermark. */
+/** Reads records. Any replica can serve reads, and returns only records below its high watermark.
+ * By default, reads also stop at the oldest open transaction. Transaction markers and aborted
+ * batches are returned as batches without records, so clients need no filter. */
 export const fetchService = {
   /** Long poll: responds once `min_bytes` are available or `max_wait_ms` has passed. */
   fetch: { kind: 'unary', path: '/highwater.v1.FetchService/Fetch', request: FetchRequest, response: FetchResponse } satisfies UnaryMethod<FetchRequest, FetchResponse>,
