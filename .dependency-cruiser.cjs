@@ -114,7 +114,12 @@ const libraries = [
     '^proto/(rpc|generated|codegen)/',
     'the generated codecs',
   ),
-  restrict('sockets', '^(node:)?(net|tls)$', '^proto/link/node/', 'the link port'),
+  restrict(
+    'sockets',
+    '^(node:)?(net|tls)$',
+    '^proto/(link|runtime)/node/',
+    'the link and socket ports',
+  ),
   restrict(
     'http',
     '^(node:)?(http|https|http2)$',

@@ -95,6 +95,16 @@ export class Admission {
     return { principal, connection, deadlineMs: this.#clock.now() + timeoutMs, signal, soon };
   }
 
+  /** Whether requests with these credentials would be authenticated. */
+  accepts(credentials: Credentials, connection: string): boolean {
+    try {
+      this.#access.authenticate(credentials, connection);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   /** Admits a unary request, runs `handle`, and records the latency under `method`. */
   serve<Response>(
     method: string,

@@ -21,6 +21,8 @@ import {
 } from '../coordinator/group/group-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
+import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
+import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
 import { ControllerChannel } from '../replication/controller-channel.ts';
@@ -131,7 +133,7 @@ export class BrokerRole {
     for (const shard of this.#groups?.readyShards() ?? []) yield* shard.peekAll();
   }
 
-  /** Builds the broker API and registers its gRPC services. */
+  /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
   serve(server: RpcServer): void {
     const { nodeId, machine, directory, access } = this.#options;
     const { clock, logger, random } = machine;
@@ -178,6 +180,14 @@ export class BrokerRole {
     serveForwarded(api, calls, clock);
     calls.listen();
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
+    server.sharePort(
+      new KafkaListener({
+        router: createKafkaRouter(api),
+        admission: api.admission,
+        clock,
+        logger,
+      }),
+    );
   }
 
   #startCoordinators(controller: ControllerClient, calls: BrokerCalls) {

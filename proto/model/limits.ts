@@ -42,7 +42,9 @@ export const limits = {
   maxConnectionUpdateBytes: 32 * MiB,
   /** Requests up to this size are exempt from the per-connection memory limit. */
   maxRpcSmallRequestBytes: 1 * KiB,
-  /** gRPC connections per server. Further connections are closed immediately. */
+  /**
+   * Connections on the client port, gRPC and Kafka together. Further ones are closed immediately.
+   */
   maxRpcConnections: 4096,
   /** Unsent bytes per gRPC stream at which `send` signals backpressure. */
   maxRpcStreamBufferBytes: 4 * MiB,
@@ -50,14 +52,16 @@ export const limits = {
   maxRpcUnaryDeadlineMs: 120_000,
   /** How long a client waits for the server to accept a stream. */
   maxRpcOpenMs: 10_000,
-  /** gRPC connections per remote address. Further connections are closed immediately. */
+  /** Client connections per remote address. Further connections are closed immediately. */
   maxRpcConnectionsPerAddress: 1024,
-  /** TLS handshake timeout. An unfinished handshake occupies a connection slot. */
+  /**
+   * Time for a new connection to finish its TLS handshake or, in plaintext, send its first byte.
+   */
   maxRpcHandshakeMs: 10_000,
   /** The interval between keepalive pings, and how long to wait for each acknowledgement. */
   rpcKeepaliveMs: 10_000,
   rpcKeepaliveTimeoutMs: 5_000,
-  /** A gRPC connection without calls is closed after this time. */
+  /** A client connection without calls or requests is closed after this time. */
   maxRpcConnectionIdleMs: 600_000,
   /** Bytes of partial or undelivered request messages across all calls of a server. */
   maxRpcReceiveBytes: 128 * MiB,
@@ -79,6 +83,20 @@ export const limits = {
    * with the largest backlog.
    */
   maxRpcUnreadResponseBytes: 128 * MiB,
+
+  // Kafka connections. They share the connection counts, message size and memory limits above.
+
+  /** Produce requests in flight per connection, and their bytes. Above either, reading pauses. */
+  maxKafkaPipelinedRequests: 1024,
+  maxKafkaPipelinedBytes: 16 * MiB,
+  /** Unread response bytes per connection. Above this, its next request waits. */
+  maxKafkaUnreadBytes: 1 * MiB,
+  /** A connection that takes longer to send one request or read one response is closed. */
+  maxKafkaTransferMs: 60_000,
+  /** The size of a request before authentication. A larger one closes the connection. */
+  maxKafkaUnauthenticatedBytes: 16 * KiB,
+  /** A connection that must authenticate is closed if it has not done so within this time. */
+  maxKafkaAuthenticationMs: 10_000,
 
   // Produce and fetch
 

@@ -1,4 +1,5 @@
 import type { HighwaterError } from '../model/errors.ts';
+import type { SocketProtocol } from './socket.ts';
 
 /**
  * Remote calls between clients and brokers. Production uses gRPC (proto/rpc); tests also use a
@@ -138,6 +139,8 @@ export interface RpcRegistry {
 }
 
 export interface RpcServer extends RpcRegistry {
+  /** Serves `protocol` to the connections on this server's port that do not speak gRPC. */
+  sharePort(protocol: SocketProtocol): void;
   /** Resolves to the bound port. Register all handlers first. */
   listen(host: string, port: number): Promise<number>;
   /** Rejects new calls, gives open ones `graceMs` to finish, then cancels them. */

@@ -69,6 +69,11 @@ export class MetadataApi {
     this.#options = options;
   }
 
+  /** The cluster's finalized feature level. Clients may learn it before they authenticate. */
+  get featureLevel(): number {
+    return this.#options.metadata.image.featureLevel;
+  }
+
   async get(context: RequestContext, query: MetadataQuery): Promise<MetadataUpdate> {
     const { admission, metadata, clock } = this.#options;
     // The common case does not await, so that its work counts towards the listener's time slice.

@@ -58,6 +58,18 @@ const commonCodes: CodeTable = {
   MESSAGE_TOO_LARGE: 'MESSAGE_TOO_LARGE',
 };
 
+/** A request can need permissions on several resources, and the code names the one that failed. */
+const denialCodes = new Map<string | undefined, KafkaErrorName>([
+  ['topic', 'TOPIC_AUTHORIZATION_FAILED'],
+  ['group', 'GROUP_AUTHORIZATION_FAILED'],
+  ['cluster', 'CLUSTER_AUTHORIZATION_FAILED'],
+  ['transactional-id', 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],
+]);
+
+function resourceTypeOf(error: Failure | HighwaterError): string | undefined {
+  return error instanceof Error ? error.facts['resourceType'] : error.facts.get('resourceType');
+}
+
 /** Maps every error after which the client should look for another broker. */
 function wrongBroker(name: KafkaErrorName): CodeTable {
   return {
@@ -76,9 +88,12 @@ function storageFailure(name: KafkaErrorName): CodeTable {
 
 /** An unlisted code becomes `retriable` if a retry may help, and otherwise a final error. */
 function createMapping(retriable: KafkaErrorName, codes: CodeTable): ErrorMapping {
-  return ({ code, message }) => {
+  return (error) => {
+    const { code, message } = error;
+    const denial =
+      code === 'PERMISSION_DENIED' ? denialCodes.get(resourceTypeOf(error)) : undefined;
     const fallback = errorTable[code].retriable ? retriable : 'UNKNOWN_SERVER_ERROR';
-    return kafkaError(codes[code] ?? commonCodes[code] ?? fallback, message);
+    return kafkaError(denial ?? codes[code] ?? commonCodes[code] ?? fallback, message);
   };
 }
 

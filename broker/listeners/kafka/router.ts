@@ -3,6 +3,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schem
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { RequestContext } from '../../api/request.ts';
+import type { Credentials } from '../../security/authenticator.ts';
 
 /** A client's connection. To keep state per connection, use this object as a `WeakMap` key. */
 export interface KafkaPeer {
@@ -14,6 +15,12 @@ export interface KafkaPeer {
   readonly openedAtMs: number;
   /** Aborts when the connection closes. */
   readonly closed: AbortSignal;
+  /** Checked again for every request, so that revocation applies. Undefined if unauthenticated. */
+  readonly credentials: Credentials | undefined;
+  /** Replaces the connection's identity. Returns false, leaving it unauthenticated, on failure. */
+  logIn(credentials: Credentials): boolean;
+  /** Starts no more requests, and closes the connection once those in flight have responded. */
+  end(): void;
   /** Closes the connection, drops its unsent responses and logs `reason`. */
   close(reason: string): void;
 }
@@ -42,6 +49,8 @@ export interface KafkaHandler<Api extends KafkaApi> {
   ): ResponseOf<Api> | undefined;
   /** The time until the context's deadline. The default is 30 s. */
   timeoutMs?(request: RequestOf<Api>): number;
+  /** Also serves unauthenticated clients. The handler must not call the broker API for them. */
+  readonly isPublic?: boolean;
   /** Offers fewer versions than the API's table describes. */
   readonly maxVersion?: number;
   /**

@@ -2,6 +2,7 @@ import type { BrokerApi } from '../../api/broker-api.ts';
 import { registerConfigAdmin } from './admin/configs.ts';
 import { registerReplicaAdmin } from './admin/replicas.ts';
 import { registerTopicAdmin } from './admin/topics.ts';
+import { registerApiVersions } from './api-versions.ts';
 import { registerFetch } from './fetch.ts';
 import { registerFindCoordinator } from './find-coordinator.ts';
 import { registerGroupAdmin } from './group-admin.ts';
@@ -14,6 +15,7 @@ import { KafkaRouter } from './router.ts';
 
 /** Each function registers the handlers of one family of APIs. */
 const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
+  registerApiVersions,
   registerTopicAdmin,
   registerConfigAdmin,
   registerReplicaAdmin,

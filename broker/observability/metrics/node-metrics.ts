@@ -126,6 +126,16 @@ function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): vo
   registry.histogram('highwater_produce_seconds', 'Produce request latency.', () => [
     [{}, inSeconds(traffic.produceMs)],
   ]);
+  registry.gauge(
+    'highwater_kafka_connections',
+    'Open connections of Kafka clients.',
+    () => traffic.kafkaConnections,
+  );
+  registry.counter(
+    'highwater_kafka_disconnects_total',
+    'Connections of Kafka clients that the broker closed, by reason.',
+    () => [...traffic.kafkaDisconnects].map(([reason, count]) => [{ reason }, count]),
+  );
   registry.histogram(
     'highwater_request_seconds',
     'Unary request latency, by method. Fetch includes its wait for records.',

@@ -31,6 +31,9 @@ export class TrafficStats {
   readonly produceMs = new LatencyHistogram();
   /** Latency of unary requests, by method. */
   readonly requestMs = new Map<string, LatencyHistogram>();
+  kafkaConnections = 0;
+  /** Kafka connections that this broker closed, by reason. */
+  readonly kafkaDisconnects = new Map<string, number>();
   readonly #topics = new Map<TopicId, TopicTraffic>();
   #unsentReads: MemoryBudget | undefined;
 

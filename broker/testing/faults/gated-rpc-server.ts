@@ -10,14 +10,33 @@ import type {
   StreamHandler,
   UnaryHandler,
 } from '../../../proto/runtime/rpc.ts';
+import type { SocketProtocol } from '../../../proto/runtime/socket.ts';
 import type { InputGate } from './input-gate.ts';
 
 export function gatedRpcServer(server: RpcServer, gate: InputGate): RpcServer {
   return {
     unary: (method, handler) => server.unary(method, gatedCall(handler, gate)),
     stream: (method, handler) => server.stream(method, gatedHandler(handler, gate)),
+    sharePort: (protocol) => server.sharePort(gatedProtocol(protocol, gate)),
     listen: (host, port) => server.listen(host, port),
     stop: (graceMs) => server.stop(graceMs),
+  };
+}
+
+function gatedProtocol(protocol: SocketProtocol, gate: InputGate): SocketProtocol {
+  return {
+    stop: (graceMs) => protocol.stop(graceMs),
+    accept(socket, resources) {
+      const handlers = protocol.accept(socket, resources);
+      return {
+        onBytes(chunk) {
+          // Keeps the gate's queue short. The protocol resumes reading once it has handled the chunk.
+          if (gate.isHeld) socket.setPaused(true);
+          gate.pass(() => handlers.onBytes(chunk));
+        },
+        onClose: () => gate.pass(() => handlers.onClose()),
+      };
+    },
   };
 }
 

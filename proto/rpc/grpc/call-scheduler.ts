@@ -17,7 +17,6 @@
  */
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import type { ServerHttp2Stream } from './shims/server-internals.ts';
 
 /** Runs `work` now, or queues it if this tick's time budget is spent. */
 export type Schedule = (work: () => void) => void;
@@ -51,7 +50,7 @@ const newConnectionPenaltyMs = 5;
 const oldestFirstInterval = 4;
 
 /**
- * Returns a function that gives the scheduler for a stream.
+ * Returns a function that gives the scheduler for a connection, which any object can identify.
  *
  * Normally all connections share one budget. Queued messages hold memory, though, so while
  * `isMemoryLow` each connection gets its own budget. That way, no call is evicted because of delays
@@ -60,11 +59,10 @@ const oldestFirstInterval = 4;
 export function createCallScheduler(
   clock: Clock,
   isMemoryLow: () => boolean,
-): (stream: ServerHttp2Stream) => Schedule {
+): (connection: object) => Schedule {
   const shared = new FairScheduler(clock);
   const perConnection = new WeakMap<object, FairScheduler>();
-  return (stream) => {
-    const connection = stream.session ?? stream;
+  return (connection) => {
     const own = perConnection.get(connection) ?? new FairScheduler(clock);
     perConnection.set(connection, own);
     return (work) => (isMemoryLow() ? own : shared).run(connection, work);

@@ -10,24 +10,14 @@ import {
   type ServerOptions,
   setLogVerbosity,
 } from '@grpc/grpc-js';
-import { HighwaterError } from '../../model/errors.ts';
-import { formatHostPort } from '../../model/host-port.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
 import { MemoryBudget } from '../../runtime/memory-budget.ts';
-import {
-  type Connection,
-  type Listener,
-  limitConnections,
-} from '../../runtime/node/connection-limits.ts';
-import {
-  describeCertificateError,
-  formatRemoteAddress,
-  type ServerTls,
-} from '../../runtime/node/tls.ts';
-import { RateLimitedLogger } from '../../runtime/rate-limited-logger.ts';
+import { attachSocket } from '../../runtime/node/node-socket.ts';
+import { PortAcceptor } from '../../runtime/node/port-acceptor.ts';
+import type { ServerTls } from '../../runtime/node/tls.ts';
 import type {
   RpcServer,
   StreamHandler,
@@ -35,6 +25,7 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../runtime/rpc.ts';
+import type { SocketProtocol } from '../../runtime/socket.ts';
 import { CallAcceptor, HandlerTable } from '../call-acceptor.ts';
 import { type AuthenticateCall, CallAdmission } from './admission.ts';
 import { createCallScheduler } from './call-scheduler.ts';
@@ -44,13 +35,11 @@ import { addReflection } from './reflection.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Decompressor } from './shims/decompression.ts';
 import { verifyRopeSupport } from './shims/rope.ts';
-import { ReloadableServerCredentials } from './shims/server-credentials.ts';
 import {
   hookSessions,
   registerRawMethod,
   SessionTracker,
   setStreamWindow,
-  type TlsEvents,
   takeOverCalls,
 } from './shims/server-internals.ts';
 
@@ -77,6 +66,7 @@ export interface GrpcServerLimits {
   readonly maxReceiveBytes?: number;
   readonly maxUnreadResponseBytes?: number;
   readonly maxUnaryDeadlineMs?: number;
+  readonly handshakeMs?: number;
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
   readonly windowBytes?: number;
@@ -93,15 +83,15 @@ export class GrpcServer implements RpcServer {
   readonly #acceptor: CallAcceptor;
   readonly #health: HealthService;
   readonly #sessions: SessionTracker;
-  /** The open sockets of each bound address, including those without an HTTP/2 session. */
-  readonly #connections: ReadonlySet<Connection>[] = [];
+  readonly #port: PortAcceptor;
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
   readonly #admission: CallAdmission;
   readonly #schedulerFor: ReturnType<typeof createCallScheduler>;
   readonly #decompressor = new Decompressor();
-  readonly #credentials: ReloadableServerCredentials | undefined;
   readonly #server: Server;
+  #injector: ReturnType<Server['createConnectionInjector']> | undefined;
+  #sharedProtocol: SocketProtocol | undefined;
   /** The HTTP/2 stream whose call grpc-js is setting up right now. */
   #arriving: ArrivingStream | undefined;
   #stopping: Promise<void> | undefined;
@@ -137,8 +127,7 @@ export class GrpcServer implements RpcServer {
       authenticate: options.authenticate,
       onOverflow: (remote) => this.#logEviction('unauthenticated health calls', remote),
     });
-    this.#credentials =
-      options.tls === undefined ? undefined : new ReloadableServerCredentials(options.tls);
+    this.#port = this.#createPortAcceptor();
     this.#server = new Server(this.#serverOptions());
   }
 
@@ -156,6 +145,10 @@ export class GrpcServer implements RpcServer {
     this.#handlers.stream(method, handler);
   }
 
+  sharePort(protocol: SocketProtocol): void {
+    this.#sharedProtocol = protocol;
+  }
+
   async listen(host: string, port: number): Promise<number> {
     // grpc-js prints every invalid header, which could leak a token or let any client flood the
     // log.
@@ -165,18 +158,15 @@ export class GrpcServer implements RpcServer {
     for (const path of this.#handlers.paths()) registerRawMethod(this.#server, path);
     const windowBytes = this.#overrides.windowBytes ?? limits.rpcWindowBytes;
     const missing = setStreamWindow(this.#server, windowBytes) ? [] : ['commonServerOptions'];
-    const boundPort = await this.#bind(host, port);
+    // The port acceptor terminates TLS. grpc-js still reads client certificates from its sockets.
+    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     missing.push(
       ...hookSessions(this.#server, {
         windowBytes,
-        onServer: (server) => {
-          this.#limitConnections(server);
-          this.#logRejectedCertificates(server);
-        },
         onSession: (session) => this.#sessions.add(session),
         onStream: (http2Stream, headers) => {
           this.#admission.onStream(http2Stream);
-          const schedule = this.#schedulerFor(http2Stream);
+          const schedule = this.#schedulerFor(http2Stream.session ?? http2Stream);
           this.#arriving = {
             http2Stream,
             schedule,
@@ -188,33 +178,23 @@ export class GrpcServer implements RpcServer {
     if (missing.length > 0) {
       this.#logger.warn(
         'rpc-limits-unavailable',
-        'Some connection and memory limits are disabled: this @grpc/grpc-js version is unsupported.',
+        'Some memory limits are disabled: this @grpc/grpc-js version is unsupported.',
         {
           missing,
         },
       );
     }
-    return boundPort;
+    return this.#port.listen(host, port);
   }
 
   /** New connections use these certificates. Throws INVALID_CONFIG on a plaintext server. */
   reloadTls(tls: ServerTls): void {
-    if (this.#credentials === undefined) {
-      throw new HighwaterError(
-        'INVALID_CONFIG',
-        'cannot reload TLS certificates on a plaintext server',
-      );
-    }
-    this.#credentials.reload(tls);
-    this.#logger.info(
-      'rpc-tls-reloaded',
-      'Reloaded the TLS certificates; new connections will use them.',
-    );
+    this.#port.reloadTls(tls);
   }
 
   /** Simulates a network outage: while set, all existing and new connections are reset. */
   setUnreachable(isUnreachable: boolean): void {
-    this.#sessions.setUnreachable(isUnreachable);
+    this.#port.setUnreachable(isUnreachable);
   }
 
   stop(graceMs: number): Promise<void> {
@@ -233,31 +213,26 @@ export class GrpcServer implements RpcServer {
     };
   }
 
-  #limitConnections(server: Listener): void {
-    const open = limitConnections(server, {
+  #createPortAcceptor(): PortAcceptor {
+    return new PortAcceptor({
+      clock: this.#options.clock,
+      logger: this.#logger,
+      tls: this.#options.tls,
       maxConnections: this.#overrides.maxConnections ?? limits.maxRpcConnections,
       maxConnectionsPerAddress:
         this.#overrides.maxConnectionsPerAddress ?? limits.maxRpcConnectionsPerAddress,
-      name: 'rpc',
-      logger: this.#logger,
-    });
-    this.#connections.push(open);
-  }
-
-  /** The client never learns why its certificate was rejected, so the reason must be in the log. */
-  #logRejectedCertificates(server: TlsEvents): void {
-    const logger = new RateLimitedLogger(this.#logger, this.#options.clock, { windowMs: 10_000 });
-    server.on('tlsClientError', (_error, socket) => {
-      const detail = describeCertificateError(socket);
-      if (detail === undefined) return;
-      const fields = { detail, remote: formatRemoteAddress(socket) };
-      // Limited per reason, of which TLS has a few dozen.
-      logger.warn(
-        'rpc-certificate-rejected',
-        'Rejected the TLS certificate of a client.',
-        fields,
-        detail,
-      );
+      handshakeMs: this.#overrides.handshakeMs ?? limits.maxRpcHandshakeMs,
+      onHttp2: (socket) => this.#injector?.injectConnection(socket),
+      onOtherProtocol: (socket) => {
+        const protocol = this.#sharedProtocol;
+        const resources = {
+          requestBudget: this.#requestBudget,
+          responseBudget: this.#responseBudget,
+          schedule: this.#schedulerFor(socket),
+        };
+        if (protocol === undefined) socket.destroy();
+        else attachSocket(socket, (accepted) => protocol.accept(accepted, resources));
+      },
     });
   }
 
@@ -269,15 +244,14 @@ export class GrpcServer implements RpcServer {
   async #stop(graceMs: number): Promise<void> {
     this.#health.stop();
     this.#acceptor.drain();
-    const closed = new Promise<void>((resolve) => {
-      this.#server.tryShutdown(() => resolve());
-    });
-    await this.#acceptor.waitForIdle(graceMs);
+    const closed = this.#port.stop();
+    this.#server.tryShutdown(() => undefined);
+    await Promise.all([this.#acceptor.waitForIdle(graceMs), this.#sharedProtocol?.stop(graceMs)]);
     this.#acceptor.cancelAll();
     await this.#waitAtMost(finalStatusGraceMs, closed);
     this.#server.forceShutdown();
     // Even forceShutdown waits for peers to close, so a frozen client would keep the process alive.
-    for (const open of this.#connections) for (const connection of open) connection.destroy();
+    this.#port.closeConnections();
   }
 
   /** Resolves when `work` does, or after `ms`. */
@@ -288,27 +262,6 @@ export class GrpcServer implements RpcServer {
         timer.cancel();
         resolve();
       });
-    });
-  }
-
-  #bind(host: string, port: number): Promise<number> {
-    const address = formatHostPort({ host, port });
-    return new Promise((resolve, reject) => {
-      this.#server.bindAsync(
-        address,
-        this.#credentials ?? ServerCredentials.createInsecure(),
-        (error, boundPort) => {
-          if (error === null) resolve(boundPort);
-          else
-            reject(
-              new HighwaterError(
-                'INVALID_CONFIG',
-                `cannot listen on ${address}: ${bindReason(error)}`,
-                { cause: error },
-              ),
-            );
-        },
-      );
     });
   }
 
@@ -340,9 +293,4 @@ export class GrpcServer implements RpcServer {
       ...stream,
     });
   }
-}
-
-/** Extracts the operating system's error from grpc-js's summary of a failed bind. */
-function bindReason({ message }: Error): string {
-  return /listen E[A-Z]+[^\],]*/.exec(message)?.[0] ?? message;
 }

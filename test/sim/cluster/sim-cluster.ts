@@ -6,6 +6,7 @@ import type { ClientRuntime } from '../../../client/connection/connection-pool.t
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
+import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
@@ -96,6 +97,12 @@ export class SimCluster {
     const clock = this.world.time.clockFor(name);
     this.#clientClocks.set(name, clock);
     return { clock, random, connector: this.rpc.host(name, clock).connector };
+  }
+
+  /** Opens a raw Kafka connection to a broker. */
+  connectKafka(nodeId: number): Promise<KafkaTestClient> {
+    const host = this.rpc.host('kafka-client', this.world.time.clock);
+    return KafkaTestClient.dial(host, `host-${nodeId}:9092`);
   }
 
   get clientHosts(): readonly string[] {

@@ -6,6 +6,7 @@
  * break connections, and crash hosts.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { CallAcceptor, HandlerTable } from '../../../proto/rpc/call-acceptor.ts';
 import { CallChannel } from '../../../proto/rpc/channel.ts';
 import type { RpcStatus } from '../../../proto/rpc/status.ts';
@@ -17,6 +18,7 @@ import type {
 } from '../../../proto/rpc/transport.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
+import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import type {
   RpcBytes,
   RpcChannel,
@@ -27,8 +29,15 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../../proto/runtime/rpc.ts';
+import type {
+  ByteSocket,
+  PortResources,
+  SocketHandlers,
+  SocketProtocol,
+} from '../../../proto/runtime/socket.ts';
 import { ConnectionEnd } from './connection-end.ts';
 import { MemoryClientCall } from './memory-call.ts';
+import { MemorySocket } from './memory-socket.ts';
 
 interface MemoryRpcNetworkOptions {
   /** The one-way latency of a packet. */
@@ -41,12 +50,18 @@ interface MemoryRpcNetworkOptions {
 export interface MemoryRpcHost {
   readonly connector: MemoryConnector;
   createServer(): RpcServer;
+  /** Connects to the protocol that shares a server's port. Rejects with CONNECTION_LOST. */
+  dial<Handlers extends SocketHandlers>(
+    address: string,
+    open: (socket: ByteSocket) => Handlers,
+  ): Promise<Handlers>;
 }
 
 interface MemoryListener {
   readonly host: string;
   readonly clock: Clock;
   readonly accept: AcceptCall;
+  readonly acceptSocket: (socket: MemorySocket) => void;
 }
 
 /** Both ends of a connection, each on its host. */
@@ -57,6 +72,7 @@ interface MemoryConnection {
 }
 
 const firstPort = 20_000;
+const dialTimeoutMs = 2_000;
 
 export class MemoryRpcNetwork {
   readonly #latencyMs: (from: string, to: string) => number;
@@ -64,6 +80,7 @@ export class MemoryRpcNetwork {
   readonly #connections = new Set<MemoryConnection>();
   readonly #held = new Set<string>();
   #nextPort = firstPort;
+  #nextClientPort = 1;
 
   constructor(options: MemoryRpcNetworkOptions = {}) {
     this.#latencyMs = options.latencyMs ?? (() => 0.1);
@@ -73,6 +90,7 @@ export class MemoryRpcNetwork {
     return {
       connector: new MemoryConnector(this, { host: name, clock, logger }),
       createServer: () => new MemoryServer(this, { host: name, clock, logger }),
+      dial: (address, open) => this.#dial({ host: name, clock }, address, open),
     };
   }
 
@@ -165,6 +183,33 @@ export class MemoryRpcNetwork {
     });
   }
 
+  #dial<Handlers extends SocketHandlers>(
+    from: Omit<MemoryProcess, 'logger'>,
+    address: string,
+    open: (socket: ByteSocket) => Handlers,
+  ): Promise<Handlers> {
+    return new Promise((resolve, reject) => {
+      const refuse = (): void =>
+        reject(new HighwaterError('CONNECTION_LOST', `cannot connect to ${address}`));
+      const timer = from.clock.after(dialTimeoutMs, refuse);
+      this.connect(from, address, (connection) => {
+        timer.cancel();
+        const listener = this.#listeners.get(address);
+        // The server may have restarted during the handshake.
+        if (connection === undefined || listener?.clock !== connection.server.clock)
+          return refuse();
+        const client = new MemorySocket(connection.client, address);
+        const server = new MemorySocket(
+          connection.server,
+          `${from.host}:${this.#nextClientPort++}`,
+        );
+        MemorySocket.join(client, server);
+        connection.client.send(() => listener.acceptSocket(server));
+        resolve(client.attach(open(client)));
+      });
+    });
+  }
+
   #createEnd(host: string, clock: Clock, to: { readonly host: string; readonly clock: Clock }) {
     const direction = `${host}>${to.host}`;
     return new ConnectionEnd(
@@ -204,6 +249,12 @@ class MemoryServer implements RpcServer {
   readonly #handlers = new HandlerTable();
   readonly #acceptor: CallAcceptor;
   readonly #listener: MemoryListener;
+  readonly #resources: PortResources = {
+    requestBudget: new MemoryBudget(limits.maxRpcReceiveBytes, () => undefined),
+    responseBudget: new MemoryBudget(limits.maxRpcUnreadResponseBytes, () => undefined),
+    schedule: (work) => work(),
+  };
+  #sharedProtocol: SocketProtocol | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(network: MemoryRpcNetwork, process: MemoryProcess) {
@@ -217,6 +268,10 @@ class MemoryServer implements RpcServer {
       host: process.host,
       clock: process.clock,
       accept: (call, transport) => this.#acceptor.accept(call, transport),
+      acceptSocket: (socket) => {
+        if (this.#sharedProtocol === undefined || this.#stopping !== undefined) socket.close();
+        else socket.attach(this.#sharedProtocol.accept(socket, this.#resources));
+      },
     };
   }
 
@@ -234,6 +289,10 @@ class MemoryServer implements RpcServer {
     this.#handlers.stream(method, handler);
   }
 
+  sharePort(protocol: SocketProtocol): void {
+    this.#sharedProtocol = protocol;
+  }
+
   /** Ignores `_host` and listens on the host that created the server. */
   async listen(_host: string, port: number): Promise<number> {
     return Promise.resolve(this.#network.listen(port, this.#listener));
@@ -247,7 +306,7 @@ class MemoryServer implements RpcServer {
   async #stop(graceMs: number): Promise<void> {
     this.#acceptor.drain();
     this.#network.unlisten(this.#listener);
-    await this.#acceptor.waitForIdle(graceMs);
+    await Promise.all([this.#acceptor.waitForIdle(graceMs), this.#sharedProtocol?.stop(graceMs)]);
     this.#acceptor.cancelAll();
     await this.#acceptor.waitForIdle(graceMs);
     this.#network.closeConnectionsOf(this.#listener);

@@ -12,25 +12,13 @@ import type {
   ServerInterceptor,
 } from '@grpc/grpc-js';
 import type { Clock } from '../../../runtime/clock.ts';
-import type { Listener } from '../../../runtime/node/connection-limits.ts';
-import type { RemoteEnd } from '../../../runtime/node/tls.ts';
 import { type ClosingSocket, linger } from './http2-teardown.ts';
 import { dropOversizedTimeout } from './timeouts.ts';
-
-/** The TLS side of a listening server. A plaintext server never emits this event. */
-export interface TlsEvents {
-  on(
-    event: 'tlsClientError',
-    listener: (error: Error, socket: RemoteEnd & { readonly authorizationError?: unknown }) => void,
-  ): unknown;
-}
 
 /** The part of `Http2Session` that is used here. */
 interface ServerSession {
   readonly socket?:
     | {
-        readonly encrypted?: boolean;
-        resetAndDestroy?(): unknown;
         /** Returns the real socket, which the session otherwise hides behind a proxy. */
         once(event: 'close', listener: () => void): ClosingSocket;
       }
@@ -59,11 +47,10 @@ export interface ServerHttp2Stream {
 
 type StreamListener = (stream: ServerHttp2Stream, headers: Record<string, unknown>) => void;
 
-type Http2Server = Listener &
-  TlsEvents & {
-    on(event: 'session', listener: (session: ServerSession) => void): unknown;
-    prependListener(event: 'stream', listener: StreamListener): unknown;
-  };
+interface Http2Server {
+  on(event: 'session', listener: (session: ServerSession) => void): unknown;
+  prependListener(event: 'stream', listener: StreamListener): unknown;
+}
 
 interface Internals {
   commonServerOptions?: { settings?: Record<string, unknown> };
@@ -100,19 +87,20 @@ export function setStreamWindow(server: Server, bytes: number): boolean {
 }
 
 interface SessionHooks {
-  onServer(server: Listener & TlsEvents): void;
   readonly windowBytes: number;
   onSession(session: ServerSession): void;
   /** Called synchronously before grpc-js sees the stream. */
   onStream: StreamListener;
 }
 
-/** Installs the hooks on a listening server. Returns the names of any missing private fields. */
+/**
+ * Installs the hooks on a server that has a connection injector. Returns the names of any missing
+ * private fields.
+ */
 export function hookSessions(server: Server, hooks: SessionHooks): string[] {
   const { http2Servers } = server as unknown as Internals;
   if (!(http2Servers instanceof Map) || http2Servers.size === 0) return ['http2Servers'];
   for (const http2Server of http2Servers.keys()) {
-    hooks.onServer(http2Server);
     http2Server.prependListener('stream', hooks.onStream);
     http2Server.prependListener('stream', (_stream, headers) => dropOversizedTimeout(headers));
     http2Server.on('session', (session) => {
@@ -128,8 +116,6 @@ export class SessionTracker {
   readonly #clock: Clock;
   readonly #open = new Set<ServerSession>();
 
-  #isUnreachable = false;
-
   constructor(clock: Clock) {
     this.#clock = clock;
   }
@@ -143,14 +129,7 @@ export class SessionTracker {
     return [...this.#open].map((session) => session.state?.effectiveLocalWindowSize ?? 0);
   }
 
-  /** While set, resets all existing and new connections. */
-  setUnreachable(isUnreachable: boolean): void {
-    this.#isUnreachable = isUnreachable;
-    if (isUnreachable) for (const session of [...this.#open]) reset(session);
-  }
-
   add(session: ServerSession): void {
-    if (this.#isUnreachable) return reset(session);
     const socket = session.socket?.once('close', () => this.#open.delete(session));
     if (socket === undefined) return;
     this.#open.add(session);
@@ -164,14 +143,6 @@ export class SessionTracker {
       linger(socket, this.#clock);
     };
   }
-}
-
-/** Resets the connection. A graceful close would make the calls look deliberately ended. */
-function reset(session: ServerSession): void {
-  const { socket } = session;
-  // `resetAndDestroy` throws on a TLS socket.
-  if (socket?.encrypted !== true) socket?.resetAndDestroy?.();
-  session.destroy();
 }
 
 const maxStreamId = 2 ** 31 - 1;

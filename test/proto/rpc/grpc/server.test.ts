@@ -134,7 +134,7 @@ describe('GrpcServer limits', () => {
   });
 
   it('closes a connection that never sends a byte', async () => {
-    await start({ keepaliveMs: 50, keepaliveTimeoutMs: 50 });
+    await start({ handshakeMs: 50 });
     const silent = connect(fixture.port, '127.0.0.1');
     silent.on('error', () => {});
     silent.resume();

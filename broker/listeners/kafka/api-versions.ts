@@ -1,0 +1,48 @@
+/** Version negotiation: a client's first request, and its only way to learn what is supported. */
+
+import { encodeResponse } from '../../../proto/kafka/envelope.ts';
+import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
+import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
+import type { ResponseOf } from '../../../proto/kafka/schema.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import type { BrokerApi } from '../../api/broker-api.ts';
+import { clusterError } from './errors.ts';
+import { KafkaRouter } from './router.ts';
+
+/** The name under which Kafka's tools see the cluster's feature level. */
+export const featureName = 'highwater.version';
+
+export function registerApiVersions(router: KafkaRouter, { metadata }: BrokerApi): void {
+  router.register(apiVersionsApi, {
+    isPublic: true,
+    handle: () => ({
+      apiKeys: router.routes.map(({ api, minVersion, maxVersion }) => ({
+        apiKey: api.key,
+        minVersion,
+        maxVersion,
+      })),
+      ...describeFeatures(metadata.featureLevel),
+    }),
+    fail: clusterError,
+  });
+}
+
+/** The level is 0 until metadata is loaded. It never decreases, so it can be its own epoch. */
+function describeFeatures(level: number): ResponseOf<typeof apiVersionsApi> {
+  const { featureMin, featureMax } = featureLevels;
+  const supportedFeatures = [{ name: featureName, minVersion: featureMin, maxVersion: featureMax }];
+  if (level === 0) return { supportedFeatures };
+  const finalizedFeatures = [{ name: featureName, minVersionLevel: level, maxVersionLevel: level }];
+  return { supportedFeatures, finalizedFeatures, finalizedFeaturesEpoch: level };
+}
+
+/**
+ * The response to an ApiVersions request that is newer than this broker. It uses version 0, which
+ * every client can read, and names the versions to retry with (KIP-511).
+ */
+export function encodeVersionFallback(correlationId: number): Uint8Array[] {
+  const [minVersion, maxVersion] = apiVersionsApi.versions;
+  const apiKeys = [{ apiKey: apiVersionsApi.key, minVersion, maxVersion }];
+  const response = { errorCode: kafkaErrors.UNSUPPORTED_VERSION, apiKeys };
+  return encodeResponse(apiVersionsApi, { version: 0, correlationId }, response);
+}

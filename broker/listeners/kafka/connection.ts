@@ -1,0 +1,299 @@
+/**
+ * One Kafka connection: decides when each request starts, and sends the responses in request order,
+ * which is how clients match them.
+ *
+ * Kafka serves one request per connection at a time, and clients rely on each request seeing the
+ * effects of the previous one. Consecutive produce requests can still overlap, because they are
+ * appended in order and only their acknowledgements wait.
+ *
+ * The socket is not read while a complete request is waiting to start, so a client that sends too
+ * fast or reads too slowly is blocked by TCP instead of using memory.
+ */
+import { FrameReader } from '../../../proto/kafka/frame-reader.ts';
+import { totalLength } from '../../../proto/model/buffer-retention.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { Queue } from '../../../proto/model/queue.ts';
+import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
+import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
+import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
+import type { Credentials } from '../../security/authenticator.ts';
+import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
+import type { KafkaPeer } from './router.ts';
+
+interface ConnectionOptions extends DispatcherOptions, PortResources {
+  readonly serial: number;
+  /** `error` is undefined unless the broker dropped the connection because of a problem. */
+  onClosed(error: HighwaterError | undefined): void;
+}
+
+/** A request that has started, and whose response has not been passed to the socket. */
+interface InFlightRequest {
+  readonly isPipelined: boolean;
+  readonly frameBytes: number;
+  readonly heldBytes: number;
+  response: Uint8Array[] | undefined;
+}
+
+/** The approximate memory of a queued write, which dominates when responses are small. */
+const writeOverheadBytes = 1024;
+
+export class KafkaConnection implements KafkaPeer, SocketHandlers {
+  readonly host: string;
+  readonly serial: number;
+  readonly openedAtMs: number;
+  readonly #socket: ByteSocket;
+  readonly #options: ConnectionOptions;
+  readonly #dispatcher: Dispatcher;
+  readonly #frames = new FrameReader();
+  readonly #inFlight = new Queue<InFlightRequest>();
+  readonly #abort = new AbortController();
+  readonly #timer: DeadlineTimer;
+  /** Bytes received whose requests have not started. */
+  readonly #receivedMemory: BudgetAccount;
+  readonly #inFlightMemory: BudgetAccount;
+  readonly #responseMemory: BudgetAccount;
+  /**
+   * - `ending`: no more requests start, and the connection closes after the last response.
+   * - `disconnected`: the client has gone, but the produce requests that it sent still run. With
+   *   `acks=0`, a producer closes its connection right after writing them.
+   */
+  #state: 'open' | 'ending' | 'disconnected' | 'closed' = 'open';
+  /** The next complete request. */
+  #waiting: { readonly frame: Buffer; readonly isPipelined: boolean } | undefined;
+  #credentials: Credentials | undefined;
+  #inFlightBytes = 0;
+  #isScheduled = false;
+  #isAdvancing = false;
+  /** When a request last began to arrive or completed, or a response was last written. */
+  #progressAtMs: number;
+
+  constructor(socket: ByteSocket, options: ConnectionOptions) {
+    const { remote, certificateSubject } = socket;
+    const { clock, requestBudget, responseBudget, schedule } = options;
+    this.#socket = socket;
+    this.#options = options;
+    this.host = remote.slice(0, remote.lastIndexOf(':'));
+    this.serial = options.serial;
+    this.openedAtMs = clock.now();
+    this.#progressAtMs = this.openedAtMs;
+    this.#dispatcher = new Dispatcher(options, this, {
+      connection: remote,
+      soon: (callback) => clock.soon(() => schedule(callback)),
+    });
+    const evict = (): void =>
+      this.#close(
+        new HighwaterError(
+          'OVERLOADED',
+          'the memory for clients is full, and this connection used the most',
+        ),
+      );
+    this.#receivedMemory = requestBudget.open(remote, evict);
+    this.#inFlightMemory = requestBudget.open(remote, evict);
+    this.#responseMemory = responseBudget.open(remote, evict);
+    this.logIn({ headers: {}, certificateSubject });
+    this.#timer = new DeadlineTimer(clock, () => this.#checkTimeout());
+    this.#checkTimeout();
+  }
+
+  get closed(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  get credentials(): Credentials | undefined {
+    return this.#credentials;
+  }
+
+  logIn(credentials: Credentials): boolean {
+    const isAccepted = this.#options.admission.accepts(credentials, this.#socket.remote);
+    this.#credentials = isAccepted ? credentials : undefined;
+    return isAccepted;
+  }
+
+  onBytes(chunk: Buffer): void {
+    if (this.#state !== 'open') return;
+    if (this.#isIdle) this.#progressAtMs = this.#options.clock.now();
+    this.#frames.push(chunk);
+    this.#advance();
+  }
+
+  onClose(): void {
+    if (this.#state !== 'open') return this.#close();
+    this.#state = 'disconnected';
+    this.#responseMemory.close();
+    this.#advance();
+  }
+
+  end(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'ending';
+    this.#advance();
+  }
+
+  close(reason: string): void {
+    this.#close(new HighwaterError('CANCELLED', reason));
+  }
+
+  get #owesResponses(): boolean {
+    return this.#inFlight.length > 0 || this.#responseMemory.used > 0;
+  }
+
+  get #isIdle(): boolean {
+    return !this.#owesResponses && this.#waiting === undefined && this.#frames.isEmpty;
+  }
+
+  get #canStart(): boolean {
+    if (this.#waiting === undefined || this.#state === 'ending') return false;
+    if (this.#responseMemory.used > limits.maxKafkaUnreadBytes) return false;
+    if (this.#inFlight.length === 0) return true;
+    return (
+      this.#isPipelining &&
+      this.#inFlight.length < limits.maxKafkaPipelinedRequests &&
+      this.#inFlightBytes < limits.maxKafkaPipelinedBytes
+    );
+  }
+
+  /** Whether the next request and all those in flight are pipelined. */
+  get #isPipelining(): boolean {
+    return this.#waiting?.isPipelined === true && this.#inFlight.at(0)?.isPipelined !== false;
+  }
+
+  /** Runs after every event. Starts the requests that can start, and updates flow control. */
+  #advance(): void {
+    if (this.#isAdvancing) return;
+    this.#isAdvancing = true;
+    this.#readFrame();
+    while (!this.#isScheduled && this.#canStart) {
+      this.#isScheduled = true;
+      this.#options.schedule(this.#onScheduled);
+      this.#readFrame();
+    }
+    this.#isAdvancing = false;
+    this.#receivedMemory.set(this.#frames.memoryBytes + (this.#waiting?.frame.length ?? 0));
+    if (this.#state === 'ending' && !this.#owesResponses && !this.#isScheduled) this.#close();
+    if (this.#state === 'disconnected' && !this.#isPipelining) this.#close();
+    if (this.#state === 'closed') return;
+    this.#socket.setPaused(this.#waiting !== undefined);
+    this.#timer.arm(this.#timeoutAtMs());
+  }
+
+  #readFrame(): void {
+    if (this.#waiting !== undefined) return;
+    const isAuthenticated = this.#credentials !== undefined;
+    try {
+      const frame = this.#frames.next(
+        isAuthenticated ? limits.maxRpcMessageBytes : limits.maxKafkaUnauthenticatedBytes,
+      );
+      this.#waiting = frame && { frame, isPipelined: this.#dispatcher.isPipelined(frame) };
+    } catch (thrown) {
+      this.#onError(thrown);
+    }
+  }
+
+  readonly #onScheduled = (): void => {
+    const waiting = this.#waiting;
+    this.#waiting = undefined;
+    try {
+      if (waiting !== undefined) this.#start(waiting.frame, waiting.isPipelined);
+    } catch (thrown) {
+      this.#onError(thrown);
+    }
+    this.#isScheduled = false;
+    this.#advance();
+  };
+
+  #start(frame: Buffer, isPipelined: boolean): void {
+    const { decodedBytes, response } = this.#dispatcher.dispatch(frame);
+    // The log accounts for the bytes of a produce request.
+    const heldBytes = decodedBytes + (isPipelined ? 0 : frame.length);
+    const request = { isPipelined, frameBytes: frame.length, heldBytes, response: undefined };
+    this.#inFlight.push(request);
+    this.#inFlightBytes += frame.length;
+    this.#inFlightMemory.charge(heldBytes);
+    response.then((chunks) => this.#onResponse(request, chunks), this.#onError);
+  }
+
+  #onResponse(request: InFlightRequest, response: Uint8Array[]): void {
+    if (this.#state === 'closed') return;
+    request.response = response;
+    if (this.#responseMemory.used === 0) this.#progressAtMs = this.#options.clock.now();
+    this.#responseMemory.charge(memoryOf(response));
+    for (
+      let first = this.#inFlight.at(0);
+      first?.response !== undefined;
+      first = this.#inFlight.at(0)
+    ) {
+      this.#inFlight.shift();
+      this.#inFlightBytes -= first.frameBytes;
+      this.#inFlightMemory.release(first.heldBytes);
+      this.#send(first.response);
+    }
+    this.#advance();
+  }
+
+  #send(response: Uint8Array[]): void {
+    if (response.length === 0 || this.#state === 'disconnected') return;
+    const bytes = memoryOf(response);
+    this.#socket.write(response, () => {
+      this.#progressAtMs = this.#options.clock.now();
+      this.#responseMemory.release(bytes);
+      this.#advance();
+    });
+  }
+
+  #timeoutAtMs(): number {
+    if (this.#credentials === undefined) return this.openedAtMs + limits.maxKafkaAuthenticationMs;
+    // The client is waiting for the broker, and requests have their own deadlines.
+    if (this.#inFlight.length > 0) return this.#options.clock.now() + limits.maxKafkaTransferMs;
+    return (
+      this.#progressAtMs +
+      (this.#isIdle ? limits.maxRpcConnectionIdleMs : limits.maxKafkaTransferMs)
+    );
+  }
+
+  #checkTimeout(): void {
+    const atMs = this.#timeoutAtMs();
+    if (this.#options.clock.now() < atMs) this.#timer.arm(atMs);
+    else if (this.#credentials === undefined)
+      this.#close(
+        new HighwaterError(
+          'UNAUTHENTICATED',
+          `the client did not authenticate within ${limits.maxKafkaAuthenticationMs} ms`,
+        ),
+      );
+    else if (this.#isIdle) this.#close();
+    else
+      this.#close(
+        new HighwaterError(
+          'DEADLINE_EXCEEDED',
+          `the client took over ${limits.maxKafkaTransferMs} ms to send a request or read a response`,
+        ),
+      );
+  }
+
+  readonly #onError = (thrown: unknown): void => {
+    if (!isOperationalError(thrown)) reportUnexpectedError(this.#options, 'Kafka', thrown);
+    this.#close(HighwaterError.from(thrown));
+  };
+
+  /** Also drops all buffers, because pending writes can keep this object alive for minutes. */
+  #close(error?: HighwaterError): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
+    this.#waiting = undefined;
+    this.#frames.clear();
+    this.#inFlight.clear();
+    this.#receivedMemory.close();
+    this.#inFlightMemory.close();
+    this.#responseMemory.close();
+    this.#timer.cancel();
+    this.#socket.close();
+    this.#abort.abort(new HighwaterError('CONNECTION_LOST', 'the connection was closed'));
+    this.#options.onClosed(error);
+  }
+}
+
+function memoryOf(response: readonly Uint8Array[]): number {
+  return response.length === 0 ? 0 : writeOverheadBytes + totalLength(response);
+}

@@ -1,0 +1,185 @@
+/**
+ * Turns one request frame into its response frame: decodes it, passes it through admission, and runs
+ * its handler. Errors that the client can be told about become responses. Any other error is thrown,
+ * and the connection must then be closed.
+ */
+
+import { MessageReader } from '../../../proto/kafka/bytes.ts';
+import {
+  encodeResponse,
+  type RequestHeader,
+  readRequest,
+  readRequestHeader,
+} from '../../../proto/kafka/envelope.ts';
+import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
+import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
+import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
+import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import type { Admission, IncomingRequest } from '../../api/admission.ts';
+import type { RequestContext } from '../../api/request.ts';
+import type { Principal } from '../../security/authenticator.ts';
+import { encodeVersionFallback } from './api-versions.ts';
+import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
+
+export interface DispatcherOptions {
+  readonly router: KafkaRouter;
+  readonly admission: Admission;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface DispatchedRequest {
+  /** The approximate heap size of the decoded request. */
+  readonly decodedBytes: number;
+  /** Resolves to the response frame, which is empty if the request gets no response. */
+  readonly response: Promise<Uint8Array[]>;
+}
+
+interface Call {
+  readonly route: Route;
+  readonly header: RequestHeader;
+  readonly request: RequestOf<KafkaApi>;
+}
+
+type Response = ResponseOf<KafkaApi> | undefined;
+type Origin = Pick<IncomingRequest, 'connection' | 'soon'>;
+
+const defaultTimeoutMs = 30_000;
+/** A longer timer would overflow and fire at once. */
+const maxTimeoutMs = 2 ** 31 - 1;
+const bytesPerElement = 96;
+const unauthenticated: Principal = { name: 'unauthenticated', roles: [], host: '' };
+
+/** Dispatches the requests of one connection. */
+export class Dispatcher {
+  readonly #options: DispatcherOptions;
+  readonly #peer: KafkaPeer;
+  readonly #origin: Origin;
+
+  constructor(options: DispatcherOptions, peer: KafkaPeer, origin: Origin) {
+    this.#options = options;
+    this.#peer = peer;
+    this.#origin = origin;
+  }
+
+  isPipelined(frame: Buffer): boolean {
+    const apiKey = new MessageReader(frame).int16();
+    return this.#options.router.find(apiKey)?.handler.isPipelined === true;
+  }
+
+  dispatch(frame: Buffer): DispatchedRequest {
+    const reader = new MessageReader(frame);
+    const header = readRequestHeader(reader);
+    const { apiKey, version, correlationId } = header;
+    const route = this.#options.router.find(apiKey);
+    if (route === undefined || version < route.minVersion || version > route.maxVersion) {
+      if (apiKey !== apiVersionsApi.key) throw unsupported(header, route);
+      return { decodedBytes: 0, response: Promise.resolve(encodeVersionFallback(correlationId)) };
+    }
+    const call = { route, header, request: readRequest(route.api, version, reader) };
+    const response = route.handler.isPipelined ? this.#runPipelined(call) : this.#runAlone(call);
+    return {
+      decodedBytes: bytesPerElement * reader.elementCount,
+      response: response.then(responseEncoder(route.api, header)),
+    };
+  }
+
+  /** The produce path. It creates no timer or signal, and nothing that retains the request. */
+  #runPipelined(call: Call): Promise<Response> {
+    return this.#admit(call, this.#peer.closed, (context) => {
+      try {
+        return Promise.resolve(call.route.handler.handle(context, call.request));
+      } catch (thrown) {
+        return Promise.resolve(this.#fail(call, context, thrown));
+      }
+    });
+  }
+
+  /** Responds by the deadline even if the handler does not, since it blocks the connection. */
+  #runAlone(call: Call): Promise<Response> {
+    const { clock } = this.#options;
+    const { closed } = this.#peer;
+    const abort = new AbortController();
+    return this.#admit(call, abort.signal, async (context) => {
+      const onClosed = (): void => abort.abort(closed.reason);
+      closed.addEventListener('abort', onClosed);
+      const timer = clock.after(Math.max(0, context.deadlineMs - clock.now()), () =>
+        abort.abort(
+          new HighwaterError('DEADLINE_EXCEEDED', `the ${call.route.api.name} request timed out`),
+        ),
+      );
+      try {
+        return await new Promise<Response>((resolve, reject) => {
+          abort.signal.addEventListener('abort', () =>
+            reject(HighwaterError.from(abort.signal.reason)),
+          );
+          Promise.resolve(call.route.handler.handle(context, call.request)).then(resolve, reject);
+        });
+      } catch (thrown) {
+        return closed.aborted ? undefined : this.#fail(call, context, thrown);
+      } finally {
+        timer.cancel();
+        closed.removeEventListener('abort', onClosed);
+      }
+    });
+  }
+
+  #admit(
+    { route: { api, handler }, header, request }: Call,
+    signal: AbortSignal,
+    run: (context: KafkaContext) => Promise<Response>,
+  ): Promise<Response> {
+    const { admission, clock } = this.#options;
+    const { connection, soon } = this.#origin;
+    const peer = this.#peer;
+    const { credentials } = peer;
+    const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
+    const start = (context: RequestContext): Promise<Response> =>
+      run({ ...context, peer, version: header.version, clientId: header.clientId ?? '' });
+    if (credentials !== undefined)
+      return admission.serve(
+        `Kafka/${api.name}`,
+        { credentials, connection, timeoutMs, signal, soon },
+        start,
+      );
+    if (handler.isPublic)
+      return start({
+        principal: unauthenticated,
+        connection,
+        deadlineMs: clock.now() + timeoutMs,
+        signal,
+        soon,
+      });
+    throw new HighwaterError(
+      'UNAUTHENTICATED',
+      `${api.name} requires authentication; use a client certificate that is listed in the tokens file`,
+    );
+  }
+
+  /** An unexpected exception is logged, and its text is kept from the client (rule F26). */
+  #fail({ route, request }: Call, context: KafkaContext, thrown: unknown): Response {
+    if (isOperationalError(thrown)) return route.handler.fail(thrown, request, context);
+    reportUnexpectedError(this.#options, `Kafka/${route.api.name}`, thrown);
+    return route.handler.fail(
+      new HighwaterError('INTERNAL', errorTable.INTERNAL.meaning),
+      request,
+      context,
+    );
+  }
+}
+
+/** A separate function, so that the closure cannot retain the request. */
+function responseEncoder(api: KafkaApi, header: RequestHeader) {
+  return (response: Response): Uint8Array[] =>
+    response === undefined ? [] : encodeResponse(api, header, response);
+}
+
+function unsupported({ apiKey, version }: RequestHeader, route: Route | undefined): HighwaterError {
+  const message =
+    route === undefined
+      ? `Kafka API ${apiKey} is not supported`
+      : `${route.api.name} version ${version} is not supported; use ${route.minVersion} to ${route.maxVersion}`;
+  return new HighwaterError('UNSUPPORTED_VERSION', message);
+}
