@@ -54,6 +54,7 @@ export default defineConfig({
           exclude: [
             'test/wide/**',
             'test/soak/**',
+            'test/compat/**',
             'test/browser/**',
             'test/disks/**',
             ...alone,

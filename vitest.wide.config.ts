@@ -18,6 +18,11 @@ export default defineConfig({
         extends: true,
         test: { name: 'soak', include: ['test/soak/**/*.test.ts'], testTimeout: 4_500_000 },
       },
+      // The first run of a test downloads its clients.
+      {
+        extends: true,
+        test: { name: 'compat', include: ['test/compat/**/*.test.ts'], testTimeout: 900_000 },
+      },
     ],
   },
 });

@@ -56,6 +56,11 @@ export class RoutingApi {
     return { clusterId: image.clusterId, nodeId, brokers };
   }
 
+  /** All brokers, including those that are fenced. */
+  registeredBrokers(): readonly BrokerImage[] {
+    return this.#options.metadata.image.brokers.values();
+  }
+
   /** The topics that the client may describe. */
   listTopics(context: RequestContext): TopicImage[] {
     const { metadata, admission } = this.#options;

@@ -68,7 +68,7 @@ function requestedTopics({ topics }: Request): TopicRef[] {
 }
 
 /** Clients send admin requests to the "controller". Every broker accepts them, so this one does. */
-function clusterFields({ brokers, clusterId, nodeId }: LiveCluster): Response {
+export function clusterFields({ brokers, clusterId, nodeId }: LiveCluster): Response {
   const controller = brokers.find((broker) => broker.nodeId === nodeId) ?? brokers[0];
   return { brokers: brokers.map(toEndpoint), clusterId, controllerId: controller?.nodeId };
 }

@@ -4,14 +4,14 @@ import type { RequestContext } from '../../api/request.ts';
 const keysPerSlice = 64;
 
 /**
- * Serves a request that names many groups or other coordinator keys, each with its own outcome. A
+ * Serves a request that names many groups, topics or other keys, each with its own outcome. A
  * repeated key is served once, because a few request bytes can ask for megabytes of response.
  */
-export async function servePerKey<Result>(
+export async function servePerKey<Result, Key = string>(
   context: RequestContext,
-  keys: Iterable<string>,
-  serve: (key: string) => Promise<Result>,
-  fail: (key: string, error: HighwaterError) => NoInfer<Result>,
+  keys: Iterable<Key>,
+  serve: (key: Key) => Promise<Result>,
+  fail: (key: Key, error: HighwaterError) => NoInfer<Result>,
 ): Promise<Result[]> {
   const distinct = [...new Set(keys)];
   const results: Result[] = [];

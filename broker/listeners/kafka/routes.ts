@@ -1,4 +1,5 @@
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { registerClusterAdmin } from './admin/cluster.ts';
 import { registerConfigAdmin } from './admin/configs.ts';
 import { registerReplicaAdmin } from './admin/replicas.ts';
 import { registerTopicAdmin } from './admin/topics.ts';
@@ -19,6 +20,7 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerTopicAdmin,
   registerConfigAdmin,
   registerReplicaAdmin,
+  registerClusterAdmin,
   registerMetadata,
   registerProduce,
   registerFetch,

@@ -12,6 +12,7 @@ import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { SettingChanges } from '../../../api/controller-gateway.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
+import { toTopicRef } from '../partitions.ts';
 import { KafkaRouter } from '../router.ts';
 import {
   brokerConfigEntries,
@@ -45,9 +46,9 @@ interface Configurable {
 
 const topics: Configurable = {
   describe: async ({ admin }, context, name) =>
-    topicConfigEntries(await admin.topicConfig(context, name)),
+    topicConfigEntries(await admin.topicConfig(context, toTopicRef(name).topic)),
   alter: ({ admin }, context, name, changes) =>
-    admin.apply(context, 'alterTopic', { ...changes, name }),
+    admin.apply(context, 'alterTopic', { ...changes, name: toTopicRef(name).topic }),
   toError: topicError,
 };
 

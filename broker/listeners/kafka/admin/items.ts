@@ -7,13 +7,10 @@ import {
   type PartitionNumber,
   partitionNumber,
 } from '../../../../proto/model/ids.ts';
-import { forEachConcurrent } from '../../../../proto/runtime/concurrency.ts';
-import { yieldToEventLoop } from '../../../../proto/runtime/time-slicing.ts';
 import { quoteName } from '../../../api/hosted-partitions.ts';
 import type { RequestContext } from '../../../api/request.ts';
+import { servePerKey } from '../per-key.ts';
 
-/** Enough for the controller to commit many items in one Raft entry, without filling its queue. */
-const itemConcurrency = 32;
 const defaultTimeoutMs = 30_000;
 
 export interface ItemHandler<Item, Result> {
@@ -24,7 +21,7 @@ export interface ItemHandler<Item, Result> {
 }
 
 /** Returns the result of each distinct item, in request order. */
-export async function runItems<Item, Result>(
+export function runItems<Item, Result>(
   context: RequestContext,
   items: readonly Item[],
   handler: ItemHandler<NoInfer<Item>, Result>,
@@ -34,23 +31,15 @@ export async function runItems<Item, Result>(
     const name = handler.nameOf(item);
     byName.set(name, { item, isRepeated: byName.has(name) });
   }
-  const results: Result[] = [];
-  await forEachConcurrent(
-    [...byName].entries(),
-    itemConcurrency,
-    async ([index, [name, { item, isRepeated }]]) => {
-      // Items that need no I/O would otherwise all run in one tick.
-      await yieldToEventLoop(context);
-      context.signal.throwIfAborted();
-      try {
-        if (isRepeated) throw invalidRequest(`the request lists ${name} more than once`);
-        results[index] = await handler.run(item);
-      } catch (caught) {
-        results[index] = handler.fail(HighwaterError.from(caught), item);
-      }
+  return servePerKey(
+    context,
+    byName,
+    async ([name, { item, isRepeated }]) => {
+      if (isRepeated) throw invalidRequest(`the request lists ${name} more than once`);
+      return handler.run(item);
     },
+    ([, { item }], error) => handler.fail(error, item),
   );
-  return results;
 }
 
 export interface PartitionItem {

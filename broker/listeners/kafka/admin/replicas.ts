@@ -17,6 +17,7 @@ import { quoteName } from '../../../api/hosted-partitions.ts';
 import type { PartitionImage } from '../../../api/metadata-source.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { clusterError, type KafkaError, kafkaError } from '../errors.ts';
+import { toKafkaTopicName, toTopicRef } from '../partitions.ts';
 import { KafkaRouter } from '../router.ts';
 import { invalidRequest, replicaList, requestTimeout, runPartitions } from './items.ts';
 
@@ -192,7 +193,7 @@ function describeLogDirs(
   const directory = admin.describeDataDirectory(context);
   const isWanted = partitionFilter(wanted);
   const topics = Array.from(directory.topics, ([topic, { logs }]) => {
-    const name = topic;
+    const name = toKafkaTopicName(topic);
     const partitions = logs
       .filter(({ partition }) => isWanted(name, partition))
       .map(({ partition, sizeBytes }) => ({ partitionIndex: partition, partitionSize: sizeBytes }));
@@ -219,14 +220,14 @@ function selectPartitions(
   matches: (state: PartitionImage, topic: string) => boolean,
 ): { name: string; states: PartitionImage[] }[] {
   return image.topics.values().flatMap((topic) => {
-    const name = topic.name;
+    const name = toKafkaTopicName(topic.name);
     const states = topic.partitions.values().filter((state) => matches(state, name));
     return states.length === 0 ? [] : [{ name, states }];
   });
 }
 
 function lookUp(image: MetadataImage, name: string, partition: PartitionNumber) {
-  const topic = topicNamed(image, name);
+  const topic = topicNamed(image, toTopicRef(name).topic);
   const state = topic?.partitions.get(partition);
   if (topic === undefined || state === undefined)
     throw new HighwaterError(

@@ -20,6 +20,7 @@ import { AdminApi } from '../../../api/admin/admin-api.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { kafkaError, topicError } from '../errors.ts';
+import { toTopicRef } from '../partitions.ts';
 import { type KafkaHandler, KafkaRouter } from '../router.ts';
 import { decodeSettings, topicConfigEntries } from './config-entries.ts';
 import { invalidRequest, replicaList, requestTimeout, runItems, runPartitions } from './items.ts';
@@ -168,7 +169,7 @@ async function deleteTopic(
     throw invalidRequest('expected either a topic name or a topic ID');
   if (name === null)
     return { ...topic, name: await admin.deleteTopicById(context, topicId(topic.topicId)) };
-  await admin.apply(context, 'deleteTopic', { name });
+  await admin.apply(context, 'deleteTopic', { name: toTopicRef(name).topic });
   return topic;
 }
 

@@ -1,0 +1,164 @@
+/** DescribeCluster, DescribeTopicPartitions and UpdateFeatures. */
+
+import {
+  describeClusterApi,
+  describeTopicPartitionsApi,
+  updateFeaturesApi,
+} from '../../../../proto/kafka/messages/admin.ts';
+import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
+import type { BrokerApi } from '../../../api/broker-api.ts';
+import type { PartitionImage } from '../../../api/metadata-source.ts';
+import type { RequestContext } from '../../../api/request.ts';
+import { featureName } from '../api-versions.ts';
+import { clusterError, kafkaError, metadataError } from '../errors.ts';
+import { clusterFields } from '../metadata.ts';
+import { operationBits } from '../operations.ts';
+import { resultReader, toEndpoint, toKafkaTopicName, toTopicRef } from '../partitions.ts';
+import { KafkaRouter } from '../router.ts';
+import { invalidRequest, requestTimeout } from './items.ts';
+
+type TopicsRequest = RequestOf<typeof describeTopicPartitionsApi>;
+type TopicsResponse = ResponseOf<typeof describeTopicPartitionsApi>;
+
+const brokerEndpoints = 1;
+/** Kafka's default for `max.request.partition.size.limit`. */
+const maxPagePartitions = 2000;
+
+export function registerClusterAdmin(router: KafkaRouter, api: BrokerApi): void {
+  router.register(describeClusterApi, {
+    handle: (context, request) => describeBrokers(api, context, request),
+    fail: clusterError,
+  });
+  router.register(describeTopicPartitionsApi, {
+    handle: (context, request) => describeTopics(api, context, request),
+    fail: (error, { topics }, { peer }) => {
+      if (topics.length > 0)
+        return { topics: topics.map(({ name }) => ({ name, ...metadataError(error) })) };
+      // Without a topic to carry the error, a response would say that the cluster has none.
+      peer.close(`cannot describe topics: ${error.message}`);
+      return undefined;
+    },
+  });
+  router.register(updateFeaturesApi, {
+    handle: (context, request) => updateFeatures(api, context, request),
+    fail: (error) =>
+      error.code === 'UNSUPPORTED_VERSION'
+        ? kafkaError('INVALID_UPDATE_VERSION', error.message)
+        : clusterError(error),
+    timeoutMs: requestTimeout,
+  });
+}
+
+function describeBrokers(
+  { routing, admission }: BrokerApi,
+  context: RequestContext,
+  request: RequestOf<typeof describeClusterApi>,
+): ResponseOf<typeof describeClusterApi> {
+  if (request.endpointType !== brokerEndpoints)
+    return kafkaError(
+      'MISMATCHED_ENDPOINT_TYPE',
+      'controllers do not accept clients; use bootstrap.servers',
+    );
+  const cluster = routing.cluster();
+  if (cluster.clusterId === undefined)
+    return kafkaError('REQUEST_TIMED_OUT', 'this broker is still starting');
+  const brokers = request.includeFencedBrokers ? routing.registeredBrokers() : cluster.brokers;
+  return {
+    clusterId: cluster.clusterId,
+    controllerId: clusterFields(cluster).controllerId,
+    brokers: brokers.map((broker) => ({
+      ...toEndpoint(broker),
+      brokerId: broker.nodeId,
+      isFenced: broker.state === 'fenced',
+    })),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+      ? operationBits(admission.authorizedOperations(context, { kind: 'cluster' }))
+      : undefined,
+  };
+}
+
+/** Returns one page of partitions, ordered by topic name, and a cursor if more follow. */
+async function describeTopics(
+  { routing, admission }: BrokerApi,
+  context: RequestContext,
+  request: TopicsRequest,
+): Promise<TopicsResponse> {
+  const cursor = request.cursor ?? { topicName: '', partitionIndex: 0 };
+  if (cursor.partitionIndex < 0)
+    throw invalidRequest(`invalid cursor partition ${cursor.partitionIndex}`);
+  const listed = request.topics.length > 0 ? request.topics : routing.listTopics(context);
+  const names = [...new Set(listed.map(({ name }) => toKafkaTopicName(name)))]
+    .filter((name) => name >= cursor.topicName)
+    .sort();
+  const nextLookup = resultReader(
+    await routing.findTopics(
+      context,
+      names.map((name) => toTopicRef(name)),
+      false,
+    ),
+  );
+  const live = new Set(routing.cluster().brokers.map(({ nodeId }) => nodeId));
+  const topics: ElementOf<TopicsResponse['topics']>[] = [];
+  let capacity = Math.max(1, Math.min(request.responsePartitionLimit, maxPagePartitions));
+  for (const name of names) {
+    if (capacity === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } };
+    const lookup = nextLookup();
+    if ('failure' in lookup) {
+      topics.push({ name, ...metadataError(lookup.failure) });
+      continue;
+    }
+    const { topicId, isInternal, partitions } = lookup.topic;
+    const from = name === cursor.topicName ? cursor.partitionIndex : 0;
+    const end = from + capacity;
+    const states = partitions
+      .values()
+      .filter(({ partition }) => partition >= from && partition < end)
+      .sort((a, b) => a.partition - b.partition);
+    topics.push({
+      name,
+      topicId,
+      isInternal,
+      partitions: states.map((state) => describePartition(state, live)),
+      topicAuthorizedOperations: operationBits(
+        admission.authorizedOperations(context, { kind: 'topic', name: lookup.topic.name }),
+      ),
+    });
+    if (end < partitions.size)
+      return { topics, nextCursor: { topicName: name, partitionIndex: end } };
+    capacity -= states.length;
+  }
+  return { topics };
+}
+
+function describePartition(
+  { partition, leader, leaderEpoch, replicas, isr, elr, lastKnownElr }: PartitionImage,
+  live: ReadonlySet<number>,
+) {
+  return {
+    partitionIndex: partition,
+    leaderId: leader !== undefined && live.has(leader) ? leader : -1,
+    leaderEpoch,
+    replicaNodes: replicas,
+    isrNodes: isr,
+    eligibleLeaderReplicas: elr,
+    lastKnownElr,
+    offlineReplicas: replicas.filter((node) => !live.has(node)),
+  };
+}
+
+async function updateFeatures(
+  { admin }: BrokerApi,
+  context: RequestContext,
+  { featureUpdates, validateOnly }: RequestOf<typeof updateFeaturesApi>,
+): Promise<ResponseOf<typeof updateFeaturesApi>> {
+  const [update] = featureUpdates;
+  if (update?.feature !== featureName || featureUpdates.length > 1)
+    return kafkaError('INVALID_UPDATE_VERSION', `only the feature ${featureName} can be updated`);
+  // To Kafka, level 0 disables a feature. To the controller, it would select the highest level.
+  if (update.maxVersionLevel < 1)
+    return kafkaError('INVALID_UPDATE_VERSION', `${featureName} cannot be disabled`);
+  await admin.apply(context, validateOnly ? 'previewFeatures' : 'finaliseFeatures', {
+    level: update.maxVersionLevel,
+  });
+  return { results: [{ feature: featureName }] };
+}
