@@ -69,7 +69,7 @@ export const produceApi = defineApi({
     topicData: array({
       name: string.until(12),
       topicId: uuid.since(13),
-      partitionData: array({ index: int32, records: records }),
+      partitionData: array({ index: int32, records }),
     }),
   },
   response: {
@@ -160,7 +160,7 @@ export const fetchApi = defineApi({
           .tagged(2),
         abortedTransactions: array({ producerId: int64, firstOffset: int64 }).nullable(),
         preferredReadReplica: int32.since(11).default(-1),
-        records: records,
+        records,
       }),
     }),
     nodeEndpoints: array({ nodeId: int32, host: string, port: int32, rack: string.nullable() })

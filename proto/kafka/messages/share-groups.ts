@@ -113,7 +113,7 @@ export const shareFetchApi = defineApi({
         acknowledgeErrorCode: int16,
         acknowledgeErrorMessage: string.nullable(),
         currentLeader: struct({ leaderId: int32, leaderEpoch: int32 }),
-        records: records,
+        records,
         acquiredRecords: array({ firstOffset: int64, lastOffset: int64, deliveryCount: int16 }),
       }),
     }),

@@ -47,7 +47,8 @@ export class RawClient {
     return new Promise((resolve) => {
       if (this.session.closed || this.session.destroyed) resolve();
       else this.session.once('close', () => resolve());
-      this.session.destroy(undefined, constants.NGHTTP2_NO_ERROR);
+      // Callers often run inside the HTTP/2 parser, where this can hang Node (see `resetSoon`).
+      setImmediate(() => this.session.destroy(undefined, constants.NGHTTP2_NO_ERROR));
     });
   }
 }
