@@ -8,6 +8,7 @@ import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
 import type { PartitionRef } from './admin/reassignments.ts';
+import { TransactionAdmin } from './admin/transaction-admin.ts';
 import type { ClientContext } from './client-context.ts';
 import { ClientLog, type ClientLogger } from './client-log.ts';
 import { connectError } from './connect-errors.ts';
@@ -24,8 +25,7 @@ import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
-import type { Topic } from './typed/topic.ts';
-import { type RecordOf } from './typed/topic.ts';
+import type { RecordOf, Topic } from './typed/topic.ts';
 import { formatValue, isHostPort } from './validation.ts';
 import { abortError } from './waiting.ts';
 
@@ -76,6 +76,8 @@ export class Client implements AsyncDisposable {
   readonly admin: Admin;
   /** Lists, describes, resets and deletes consumer groups. */
   readonly groups: GroupAdmin;
+  /** Lists, describes and aborts transactions. */
+  readonly transactions: TransactionAdmin;
   readonly #context: ClientContext;
   /** Open producers, consumers and readers, which are closed with the client. */
   readonly #resources = new Set<{ close(): Promise<void> }>();
@@ -105,6 +107,7 @@ export class Client implements AsyncDisposable {
       session,
     };
     this.groups = new GroupAdmin(this.#context);
+    this.transactions = new TransactionAdmin(this.#context);
     this.admin = createAdmin(this.#context);
   }
 

@@ -70,6 +70,11 @@ export type {
   TopicSpec,
   TopicSummary,
 } from './admin/topic-admin.ts';
+export type {
+  TransactionAdmin,
+  TransactionInfo,
+  TransactionSummary,
+} from './admin/transaction-admin.ts';
 export type { Client } from './client.ts';
 export type { ClientLogger } from './client-log.ts';
 export { type ConnectOptions, connect } from './connect.ts';
@@ -85,6 +90,7 @@ export type {
   RetryOptions,
   RunOptions,
 } from './consumer/handler-runner.ts';
+export type { TransformHandler, TransformOptions } from './consumer/transform.ts';
 export { NonRetriableError } from './errors.ts';
 export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
@@ -98,6 +104,7 @@ export type { Producer } from './producer/producer.ts';
 export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
 export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/producer-record.ts';
 export type { Receipt } from './producer/receipt.ts';
+export type { Transaction, TransactionalConsumer } from './producer/transaction.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { Isolation, ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';

@@ -2,6 +2,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
@@ -18,6 +19,7 @@ import { RoutingApi } from './metadata/routing-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
+import { TransactionApi } from './transaction/transaction-api.ts';
 
 /** Everything that a client can ask a broker to do, independent of the wire protocol. */
 export interface BrokerApi {
@@ -29,6 +31,7 @@ export interface BrokerApi {
   readonly metadata: MetadataApi;
   readonly routing: RoutingApi;
   readonly groups: GroupApi;
+  readonly transactions: TransactionApi;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
@@ -46,6 +49,7 @@ export interface BrokerApiOptions
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
   readonly coordinator: GroupCoordinator;
+  readonly transactions: TransactionCoordinator;
   readonly random: Random;
 }
 
@@ -58,6 +62,8 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const dependencies = { ...options, admission, inspector, prover: new LeadershipProver(options) };
   const produce = new ProduceApi(dependencies);
   const fetch = new FetchApi(dependencies);
+  const transactions = new TransactionApi(dependencies);
+  produce.addCheck((candidate) => transactions.checkAppend(candidate));
   const admin = new AdminApi(dependencies);
   return {
     admission,
@@ -67,6 +73,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     offsets: new OffsetsApi(dependencies),
     metadata: new MetadataApi(dependencies),
     groups: new GroupApi(dependencies),
+    transactions,
     membership: new MembershipApi(dependencies),
     routing: new RoutingApi({ ...dependencies, admin }),
     admin,

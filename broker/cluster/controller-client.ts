@@ -1,5 +1,6 @@
 /** Sends the client API's requests to whichever controller is active, over the peer link. */
 
+import { ReportHangingTransactionRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { type ControlMethod, controlMethods } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -106,6 +107,24 @@ export class ControllerClient implements ControllerGateway {
         cause: error,
       });
     }
+  }
+
+  /** Adds an event to the journal if a controller can be reached. The broker's log has it either way. */
+  reportHangingTransaction(report: Omit<ReportHangingTransactionRequest, 'nodeId'>): void {
+    const {
+      nodeId,
+      links,
+      metadata: { activeController },
+    } = this.#options;
+    if (activeController === undefined) return;
+    links
+      .call(
+        activeController,
+        controlMethods.reportHangingTransaction,
+        { ...report, nodeId },
+        attemptTimeoutMs,
+      )
+      .catch(() => undefined);
   }
 
   readEvents(query: EventQuery): EventCursor {

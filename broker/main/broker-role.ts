@@ -20,6 +20,12 @@ import {
   type GroupCoordinator,
 } from '../coordinator/group/group-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
+import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
+import {
+  TransactionCoordinator,
+  type TransactionCoordinatorOptions,
+  type TransactionStats,
+} from '../coordinator/transaction/transaction-coordinator.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
 import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
@@ -53,6 +59,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
+  readonly transactions: Pick<TransactionCoordinatorOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
   readonly autoCreateTopics: boolean;
   readonly settings: readonly SettingDescription[];
   onFailure(error: unknown): void;
@@ -67,6 +74,7 @@ export class BrokerRole {
   readonly traffic = new TrafficStats();
   #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
+  #transactions: TransactionCoordinator | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -131,6 +139,10 @@ export class BrokerRole {
   /** The consumer groups that this broker coordinates. */
   *groups(): Iterable<GroupState> {
     for (const shard of this.#groups?.readyShards() ?? []) yield* shard.peekAll();
+  }
+
+  transactions(): TransactionStats | undefined {
+    return this.#transactions?.stats();
   }
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
@@ -208,7 +220,19 @@ export class BrokerRole {
       expiryTime: () => time.confirmed(),
       busyBytes: machine.groupBusyBytes,
     });
-    return { coordinator: this.#groups };
+    this.#transactions = new TransactionCoordinator({
+      ...shared,
+      ...this.#options.transactions,
+      controller,
+      hosts: {
+        partition: partitionHost({ ...shared, replicas: () => this.#replicaManager }),
+        group: groupHost(this.#groups, shared.image),
+      },
+      expiryTime: () => time.confirmed(),
+      maxEpoch: machine.maxProducerEpoch,
+      hangingCheckMs: machine.hangingCheckMs,
+    });
+    return { coordinator: this.#groups, transactions: this.#transactions };
   }
 
   /** Starts registration and metadata updates. Call it once the listeners are bound. */
@@ -237,6 +261,7 @@ export class BrokerRole {
   /** Stops immediately, without notifying the controller. */
   close(): void {
     this.#groups?.close();
+    this.#transactions?.close();
     this.#replicaManager?.stop();
     this.#runtime.close();
     this.metadata.close();

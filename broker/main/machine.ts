@@ -76,6 +76,10 @@ export interface Machine {
   readonly metadataHistoryBytes?: number | undefined;
   /** Bytes above which a group coordinator's log counts as busy. */
   readonly groupBusyBytes?: number | undefined;
+  /** The epoch at which a transactional producer gets a new producer ID. */
+  readonly maxProducerEpoch?: number | undefined;
+  /** The interval between searches for hanging transactions. */
+  readonly hangingCheckMs?: number | undefined;
   /** Partitions processed per step when a broker is fenced or returns. */
   readonly partitionsAtOnce?: number | undefined;
   /** Flushes buffered log messages. */

@@ -247,6 +247,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
+      transactions: config.transactions,
       autoCreateTopics: config.autoCreateTopics,
       settings: config.described,
       onFailure: this.#fail,

@@ -3,6 +3,7 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
+import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -30,6 +31,7 @@ interface ObservedBroker {
   /** Undefined until the broker has registered and caught up with the metadata. */
   readonly replicaManager: ReplicaManager | undefined;
   groups(): Iterable<GroupState>;
+  transactions(): TransactionStats | undefined;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
     readonly term: number;
@@ -76,6 +78,7 @@ export interface NodeView {
   replica(topicId: TopicId, partition: PartitionNumber): Partition | undefined;
   /** The consumer groups that this node coordinates. */
   groups(): Iterable<GroupState>;
+  transactions(): TransactionStats | undefined;
   /** Undefined until the node hosts replicas. */
   maintenance(): Pick<LogMaintenance, 'counts' | 'space'> | undefined;
   isReady(): boolean;
@@ -119,6 +122,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     replicas: () => broker?.replicaManager?.replicas() ?? [],
     replica: (topicId, partition) => broker?.replicaManager?.find(topicId, partition),
     groups: () => broker?.groups() ?? [],
+    transactions: () => broker?.transactions(),
     maintenance: () => broker?.replicaManager?.maintenance,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,

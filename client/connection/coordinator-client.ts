@@ -22,10 +22,12 @@ const backoff = { minMs: 20, maxMs: 500 };
 const busyDelay = { msPerPartition: 2, maxMs: 4_000 };
 /** Errors from the right coordinator. Dropping its channel would also end the member's stream. */
 const busyCodes: ReadonlySet<string> = new Set([
+  'CONCURRENT_TRANSACTIONS',
   'COORDINATOR_LOADING',
   'DISK_FULL',
   'NOT_ENOUGH_REPLICAS',
   'OVERLOADED',
+  'UNSTABLE_OFFSETS',
 ]);
 
 export class CoordinatorClient {

@@ -1,22 +1,30 @@
 /** The consumer's public API. `ConsumerPipeline` holds the components behind it. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
+import type { Transaction } from '../producer/transaction.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { ConsumerStats } from '../stats.ts';
 import { RecordDecoder } from '../typed/record-decoder.ts';
-import type { Topic } from '../typed/topic.ts';
-import { TypedRecord } from '../typed/topic.ts';
+import { type Topic, TypedRecord } from '../typed/topic.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
 import { abortError, sleep } from '../waiting.ts';
 import { ConsumerIterators } from './consumer-iterators.ts';
 import { type ConsumerOptions, consumerSettings, type TopicPartition } from './consumer-options.ts';
 import { ConsumerPipeline } from './consumer-pipeline.ts';
+import type { HandledUpTo } from './core/offset-tracker.ts';
 import { type RecordHandler, type Run, type RunOptions, runHandlers } from './handler-runner.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import type { Delivery } from './record-source.ts';
+import {
+  isInDoubt,
+  type TransformHandler,
+  TransformLoop,
+  type TransformOptions,
+} from './transform.ts';
 
 /**
  * A member of a consumer group. Created by {@link Client.consumer}.
@@ -33,6 +41,7 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   readonly #iterators: ConsumerIterators;
   readonly #decoder: RecordDecoder<Item>;
   #run: Run | undefined;
+  #transforming: Promise<void> | undefined;
   /**
    * Records still in the handlers of a failed run. They are redelivered, so must not be committed.
    */
@@ -129,6 +138,66 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   }
 
   /**
+   * Processes records exactly once. Whatever `handler` sends through its transaction is committed
+   * together with the offsets of the input. After a rebalance, timeout or outage, the transaction
+   * aborts and `handler` gets its records again, so its other side effects can repeat. Resolves when
+   * the consumer is closed.
+   *
+   * @throws The handler's error, after aborting and rewinding. After `OUTCOME_UNKNOWN` the consumer
+   * is closed, because only a new one can learn from the group where to continue.
+   * @example
+   * ```ts
+   * await consumer.transform((record, tx) => {
+   *   void tx.send({ topic: 'copies', key: record.key, value: record.value });
+   * });
+   * ```
+   */
+  async transform(handler: TransformHandler<Item>, options: TransformOptions = {}): Promise<void> {
+    if (typeof handler !== 'function') throw invalidRequest('transform: expected a function');
+    const owner = {};
+    const error = this.#iterators.claim(owner);
+    if (error !== undefined) throw error;
+    const handle: TransformHandler = (raw, transaction) =>
+      this.#wrap(async (record) => void (await handler(record, transaction)))(
+        raw,
+        this.#pipeline.signal,
+      );
+    try {
+      this.#transforming = new TransformLoop(this.#context, this.#pipeline, handle, options).run();
+      await this.#transforming;
+    } catch (caught) {
+      if (isInDoubt(caught)) void this.close();
+      throw caught;
+    } finally {
+      this.#transforming = undefined;
+      this.#iterators.release(owner);
+    }
+  }
+
+  /**
+   * Implements {@link Transaction.commitOffset}.
+   * @internal
+   */
+  stageOffset(transaction: Transaction, delivered: ReadRecord | TypedRecord | ReadBatch): void {
+    if (this.#pipeline.isAutoCommitting())
+      throw invalidRequest(
+        'commitOffset cannot be used with autoCommit or run, which commit outside the transaction; use transform',
+      );
+    const { handled, owned, last, upTo } = this.#locate(delivered);
+    // The seek ID also differs after a reassignment, when another member may have handled the record.
+    if (ReadRecord.rangeOf(handled).seekId !== owned.seekId)
+      throw notAssignedError(handled, { offset: last });
+    const { seekId } = owned;
+    this.#pipeline.committer.stage(transaction, owned, upTo);
+    transaction.stage({
+      send: () => Promise.resolve(),
+      onCommitted: () => {
+        if (owned.seekId === seekId) this.#skipCommitted(owned, upTo);
+      },
+    });
+  }
+
+  /**
    * Commits a record or batch and everything before it in its partition. Without an argument,
    * commits everything handled so far. Resolves once every in-sync replica has the commit.
    * Committed records are not redelivered, even if the loop exits while on them.
@@ -140,30 +209,16 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * the record again, or if a loop received the record before a seek.
    */
   async commit(delivered?: ReadRecord | TypedRecord | ReadBatch): Promise<void> {
-    const handled = delivered instanceof TypedRecord ? delivered.raw : delivered;
-    const { assignments, committer } = this.#pipeline;
-    if (handled === undefined) return this.#pipeline.commitAll();
-    if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
-      throw invalidRequest('commit: expected a record or batch delivered by this consumer');
-    // Look up by ID, so that a record of a deleted topic is not committed to its replacement.
-    const owned = assignments.findById(handled.topicId as TopicId, handled.partition);
-    if (this.#orphanedRecords.has(handled)) throw notAssignedError(handled);
-    const last = validateOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
-    const end = offsetAfter(last, 1);
-    if (owned === undefined) throw notAssignedError(handled, { offset: last });
-    const isBeforeSeek = owned.isBeforeSeek(ReadRecord.rangeOf(handled).seekId, end);
+    if (delivered === undefined) return this.#pipeline.commitAll();
+    const { handled, owned, last, upTo } = this.#locate(delivered);
+    const isBeforeSeek = owned.isBeforeSeek(ReadRecord.rangeOf(handled).seekId, upTo.offset);
     if (this.#run !== undefined && (this.#run.isConcurrent || isBeforeSeek))
       return this.#pipeline.commitHandled([owned]);
     // A loop has no safe fallback: it may read ahead, so its tracker can include unhandled records.
     if (isBeforeSeek) throw beforeSeekError(handled, last);
-    if (!owned.wasDelivered(end)) throw notAssignedError(handled, { offset: last });
-    const epoch = leaderEpoch(Math.max(0, Number(handled.leaderEpoch)));
-    const upTo = { offset: end, leaderEpoch: epoch };
-    const { current } = this.#iterators;
-    if (current?.owned === owned && current.offset <= last) this.#iterators.finishCurrent();
-    if (end > owned.next.offset && !owned.isClosed)
-      assignments.reposition(owned, () => owned.continueAfter(upTo));
-    await committer.commit(owned, upTo);
+    if (!owned.wasDelivered(upTo.offset)) throw notAssignedError(handled, { offset: last });
+    this.#skipCommitted(owned, upTo);
+    await this.#pipeline.committer.commit(owned, upTo);
   }
 
   /**
@@ -225,6 +280,31 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
     await this.close();
   }
 
+  /** Finds the owned partition of a delivered record or batch, and the position after it. */
+  #locate(delivered: ReadRecord | TypedRecord | ReadBatch) {
+    const handled = delivered instanceof TypedRecord ? delivered.raw : delivered;
+    if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
+      throw invalidRequest('commit: expected a record or batch delivered by this consumer');
+    // Look up by ID, so that a record of a deleted topic is not committed to its replacement.
+    const owned = this.#pipeline.assignments.findById(
+      handled.topicId as TopicId,
+      handled.partition,
+    );
+    if (this.#orphanedRecords.has(handled)) throw notAssignedError(handled);
+    const last = validateOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
+    if (owned === undefined) throw notAssignedError(handled, { offset: last });
+    const epoch = leaderEpoch(Math.max(0, Number(handled.leaderEpoch)));
+    return { handled, owned, last, upTo: { offset: offsetAfter(last, 1), leaderEpoch: epoch } };
+  }
+
+  /** Keeps the records below a committed position from being delivered again. */
+  #skipCommitted(owned: OwnedPartition, upTo: HandledUpTo): void {
+    const { current } = this.#iterators;
+    if (current?.owned === owned && current.offset < upTo.offset) this.#iterators.finishCurrent();
+    if (upTo.offset > owned.next.offset && !owned.isClosed)
+      this.#pipeline.assignments.reposition(owned, () => owned.continueAfter(upTo));
+  }
+
   /** Adds decoding and tracing. An invalid handler is left for `runHandlers` to reject. */
   #wrap(handler: RecordHandler<Item>): RecordHandler {
     if (typeof handler !== 'function') return handler;
@@ -276,7 +356,7 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   }
 
   async #drain(): Promise<void> {
-    await this.#run?.stop();
+    await (this.#transforming?.catch(() => undefined) ?? this.#run?.stop());
     if (this.#pipeline.isAutoCommitting()) await this.#pipeline.commitInBackground();
     const { assignments, committer } = this.#pipeline;
     await Promise.all(Array.from(assignments.owned(), (owned) => committer.flush(owned.key)));

@@ -7,11 +7,13 @@
  * reassigned to this same member, the coordinator would accept a stale commit, so the client first
  * checks it against the group's current offset.
  */
+import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
+import type { Transaction } from '../producer/transaction.ts';
 import type { EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
 import { fetchCommittedOffsets, type GroupCoordinatorClient } from './group-coordinator-client.ts';
@@ -46,6 +48,7 @@ export class OffsetCommitter {
   readonly #unfinished = new Map<string, number>();
   /** Numbers the requests, so that a delayed attempt cannot overwrite a later commit. */
   #sequence = 0;
+  readonly #staged = new WeakMap<Transaction, Map<symbol, PendingCommit>>();
   #isRunning = false;
   #currentRequest: Promise<void> = Promise.resolve();
 
@@ -75,6 +78,16 @@ export class OffsetCommitter {
     });
   }
 
+  /** Adds an offset to a transaction, which sends all of them together just before it commits. */
+  stage(transaction: Transaction, owned: OwnedPartition, upTo: HandledUpTo): void {
+    const commits = this.#staged.get(transaction) ?? this.#join(transaction);
+    const { seekId, epochs } = owned;
+    const known = commits.get(seekId);
+    if (known === undefined)
+      commits.set(seekId, { owned, seekId, epochs, upTo, finished: '', waiters: [] });
+    else if (upTo.offset > known.upTo.offset) known.upTo = upTo;
+  }
+
   /** Commits the partition's start position, so that a later owner starts there too. */
   commitStart(owned: OwnedPartition): Promise<void> {
     const { offset, epoch } = owned.next;
@@ -100,6 +113,43 @@ export class OffsetCommitter {
         new HighwaterError('STALE_GENERATION', "the consumer's group session has ended"),
       );
     }
+  }
+
+  #join(transaction: Transaction): Map<symbol, PendingCommit> {
+    const commits = new Map<symbol, PendingCommit>();
+    this.#staged.set(transaction, commits);
+    transaction.stage({
+      send: (ref) => this.#sendStaged([...commits.values()], ref),
+      onCommitted: () => commits.forEach(resolveCommit),
+    });
+    return commits;
+  }
+
+  /**
+   * Each offset is sent with the generation that assigned its partition, so the coordinator rejects it
+   * if the partition has changed hands since, even if it came back to this member.
+   */
+  async #sendStaged(commits: readonly PendingCommit[], transaction: TransactionRef): Promise<void> {
+    for (const commit of commits) commit.finished = commit.owned.finishedFrom(commit.upTo.offset);
+    const sequence = ++this.#sequence;
+    const generations = new Set(commits.map(({ owned }) => owned.generation));
+    await Promise.all(
+      Array.from(generations, async (generation) => {
+        const batch = commits.filter(({ owned }) => owned.generation === generation);
+        const request = {
+          ...this.#identity(),
+          generation,
+          offsets: batch.map(toOffsetCommit),
+          sequence,
+          transaction,
+        };
+        const errors = await this.#coordinator.commit(request, commitTimeoutMs);
+        for (const [index, { owned }] of batch.entries()) {
+          const error = errors[index];
+          if (error !== undefined) throw commitError(owned, error);
+        }
+      }),
+    );
   }
 
   #count({ key }: OwnedPartition, change: 1 | -1): void {
@@ -135,15 +185,7 @@ export class OffsetCommitter {
       if (batch.some(({ owned }) => owned.isReassigned))
         batch = await this.#rejectStale(batch, identity);
       if (batch.length === 0) return;
-      const offsets = batch.map(
-        ({ owned, epochs, upTo, finished }): OffsetCommit => ({
-          topicId: owned.topic.topicId,
-          topic: '',
-          partition: partitionNumber(owned.partition),
-          position: upTo,
-          note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset), finished),
-        }),
-      );
+      const offsets = batch.map(toOffsetCommit);
       const request = { ...identity, offsets, sequence: ++this.#sequence };
       const errors = await this.#coordinator.commit(request, commitTimeoutMs);
       batch.forEach((pending, index) => {
@@ -193,6 +235,16 @@ function continuesGroupOffset({ owned, upTo }: PendingCommit, found: Offset | un
   return found >= committed && found <= upTo.offset;
 }
 
+function toOffsetCommit({ owned, epochs, upTo, finished }: PendingCommit): OffsetCommit {
+  return {
+    topicId: owned.topic.topicId,
+    topic: '',
+    partition: partitionNumber(owned.partition),
+    position: upTo,
+    note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset), finished),
+  };
+}
+
 function isCommitted({ owned, seekId, upTo, finished }: PendingCommit): boolean {
   return owned.seekId === seekId && owned.hasCommitted(upTo.offset, finished);
 }
@@ -203,17 +255,17 @@ function resolveCommit({ owned, seekId, upTo, finished, waiters }: PendingCommit
 }
 
 function rejectCommit({ owned, waiters }: PendingCommit, error: HighwaterError): void {
-  const { topic, partition } = owned.topicPartition;
-  const wrapped = new HighwaterError(
-    error.code,
-    `cannot commit ${topic}/${partition}: ${error.message}`,
-    {
-      cause: error,
-      facts: { ...error.facts, topic, partition },
-      outcome: error.outcome,
-    },
-  );
+  const wrapped = commitError(owned, error);
   for (const waiter of waiters) waiter.reject(wrapped);
+}
+
+function commitError(owned: OwnedPartition, error: HighwaterError): HighwaterError {
+  const { topic, partition } = owned.topicPartition;
+  return new HighwaterError(error.code, `cannot commit ${topic}/${partition}: ${error.message}`, {
+    cause: error,
+    facts: { ...error.facts, topic, partition },
+    outcome: error.outcome,
+  });
 }
 
 const notePattern =

@@ -351,6 +351,7 @@ function toPartitionWrite(
     batchBytes,
     records: [],
     expectedOffset: batch.plan.expectedOffset,
+    transactionalId: batch.sequence?.transactionalId,
   };
 }
 

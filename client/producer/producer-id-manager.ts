@@ -5,6 +5,9 @@ import type { ClientContext } from '../client-context.ts';
 import type { ProducerIdentity } from './core/producer-sequence.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 
+/** Supplies the identity that a producer's partitions write with. */
+export type ProducerIdSource = Pick<ProducerIdManager, 'provide' | 'retire' | 'waitedMs' | 'close'>;
+
 export class ProducerIdManager {
   readonly #context: ClientContext;
   readonly #stop = new AbortController();

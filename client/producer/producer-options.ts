@@ -3,7 +3,12 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
 import { type Session, validateSession } from '../session.ts';
-import { rejectUnknownOptions, validateChoice, validateOptions } from '../validation.ts';
+import {
+  formatValue,
+  rejectUnknownOptions,
+  validateChoice,
+  validateOptions,
+} from '../validation.ts';
 import type { ProducerRecord } from './producer-record.ts';
 
 /** Returns the partition for a record, from 0 to `count - 1`. Called once per record. */
@@ -61,6 +66,19 @@ export interface ProducerOptions {
    */
   readonly closeTimeoutMs?: number;
   /**
+   * The name under which this producer runs transactions. Its first transaction fences every earlier
+   * producer of that name and aborts what they left open. Give each instance of a service its own
+   * ID, and keep it across restarts.
+   * @defaultValue a unique ID that starts with `highwater-anonymous-`
+   */
+  readonly transactionalId?: string;
+  /**
+   * How long a transaction may stay open after its first write before the cluster aborts it. If the
+   * producer crashes, readers of its partitions can be delayed for this long.
+   * @defaultValue 60000
+   */
+  readonly transactionTimeoutMs?: number;
+  /**
    * Chooses the partition of records that do not set one.
    * @defaultValue murmur2 hash of the key, or sticky partitioning for records without a key
    */
@@ -98,17 +116,18 @@ const defaults: ProducerSettings = {
   requestTimeoutMs: 30_000,
   silenceMs: 2_000,
   closeTimeoutMs: 10_000,
+  transactionTimeoutMs: 60_000,
 };
 const maxSweepIntervalMs = 250;
 
 /** The options with defaults applied. */
 export type ProducerSettings = Required<
-  Omit<ProducerOptions, 'partitioner' | 'session' | 'onRetry'>
+  Omit<ProducerOptions, 'partitioner' | 'session' | 'onRetry' | 'transactionalId'>
 >;
 
 /** Validates the options and applies the defaults. */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
-  const withoutDefault = { partitioner: true, session: true, onRetry: true };
+  const withoutDefault = { partitioner: true, session: true, onRetry: true, transactionalId: true };
   rejectUnknownOptions(
     validateOptions(options, 'producer'),
     { ...defaults, ...withoutDefault },
@@ -127,6 +146,20 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
         `${name} ${String(value)}: expected a number above 0`,
       );
   }
+  const { transactionalId } = options;
+  if (
+    transactionalId !== undefined &&
+    (typeof transactionalId !== 'string' || transactionalId === '')
+  )
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `transactionalId ${formatValue(transactionalId)}: expected a non-empty string`,
+    );
+  if (!Number.isInteger(settings.transactionTimeoutMs) || settings.transactionTimeoutMs >= 2 ** 31)
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `transactionTimeoutMs ${settings.transactionTimeoutMs}: expected whole milliseconds below 2^31`,
+    );
   return settings;
 }
 

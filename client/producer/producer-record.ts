@@ -67,13 +67,16 @@ export interface SendOptions {
 /** Options for {@link Producer.sendBatch}. */
 export interface SendBatchOptions extends SendOptions {
   /**
-   * Writes all records or none, as one batch in the first record's partition.
+   * Writes all records or none. Records of one topic with the same key, the same explicit partition,
+   * or neither, form one batch. Any others are written in a short transaction under a generated
+   * transactional ID, which needs `acks: 'all'` and is not ordered with other sends in flight.
    * @defaultValue false
    */
   readonly atomic?: boolean;
   /**
    * Writes only if this is the partition's log end offset, and fails with `OFFSET_MISMATCH`
-   * otherwise. Implies `atomic`. Use it for optimistic concurrency or to enforce a single writer.
+   * otherwise. All records form one batch in the first record's partition.
+   * Use it for optimistic concurrency or to enforce a single writer.
    * @defaultValue no condition
    */
   readonly expectedOffset?: bigint;
@@ -104,6 +107,22 @@ export function resolveAcks(
   rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
   const { acks } = options;
   return acks === undefined ? defaultAcks : validateChoice(acks, acksLevels, 'acks');
+}
+
+/** Whether the records of an atomic send may belong in different partitions. */
+export function maySpanPartitions(records: readonly ProducerRecord[]): boolean {
+  const [first] = records;
+  if (first === undefined) return false;
+  return records.some(
+    ({ topic, partition, key }) =>
+      topic !== first.topic ||
+      partition !== first.partition ||
+      (partition === undefined && !isSameKey(key ?? null, first.key ?? null)),
+  );
+}
+
+function isSameKey(a: string | Uint8Array | null, b: string | Uint8Array | null): boolean {
+  return a === b || (a !== null && b !== null && Buffer.from(a).equals(Buffer.from(b)));
 }
 
 /** Returns the error for an invalid record, or undefined. */

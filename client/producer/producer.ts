@@ -2,14 +2,20 @@
  * The producer's public API, and the wiring of its pipeline. `RecordAccumulator` appends records to
  * batches, each `PartitionProducer` queues them, and `Sender` delivers them to the leaders.
  */
+
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { Tracing } from '../tracing.ts';
-import type { Topic } from '../typed/topic.ts';
-import { encodeRecord, type RecordFor } from '../typed/topic.ts';
+import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
-import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
+import {
+  abortError,
+  raceAbort,
+  type StartedWork,
+  throwIfAborted,
+  waitForCallback,
+} from '../waiting.ts';
 import {
   deferReceipt,
   type GroupWaiter,
@@ -25,7 +31,7 @@ import {
   type WantedLevel,
 } from './durability.ts';
 import type { PartitionHost, PartitionProducer } from './partition-producer.ts';
-import { ProducerIdManager } from './producer-id-manager.ts';
+import { ProducerIdManager, type ProducerIdSource } from './producer-id-manager.ts';
 import {
   type ProducerOptions,
   type ProducerRetry,
@@ -36,6 +42,7 @@ import {
 } from './producer-options.ts';
 import {
   findRecordError,
+  maySpanPartitions,
   type ProducerRecord,
   resolveAcks,
   type SendBatchOptions,
@@ -45,6 +52,8 @@ import type { Receipt } from './receipt.ts';
 import { RecordAccumulator } from './record-accumulator.ts';
 import { Sender } from './sender.ts';
 import { ProducerTopics } from './topic-partitioner.ts';
+import type { Transaction } from './transaction.ts';
+import { TransactionManager } from './transaction-manager.ts';
 
 /**
  * Writes records. Created by {@link Client.producer}.
@@ -57,10 +66,14 @@ export class Producer implements AsyncDisposable {
   readonly #settings: ProducerSettings;
   readonly #accumulator: RecordAccumulator;
   readonly #sender: Sender;
-  readonly #producerIds: ProducerIdManager;
+  readonly #producerIds: ProducerIdSource;
+  readonly #options: ProducerOptions;
   readonly #stopWatching: () => void;
   readonly #onClosed: () => void;
   readonly #tracing: Tracing | undefined;
+  #transactions: TransactionManager | undefined;
+  /** Separate, so that an atomic batch sent from a transaction's callback does not wait for it. */
+  #atomicBatches: TransactionManager | undefined;
   /** Set once the producer accepts no more records. */
   #closeReason: HighwaterError | undefined;
   #closing: Promise<void> | undefined;
@@ -71,6 +84,7 @@ export class Producer implements AsyncDisposable {
     options: ProducerOptions,
     onClosed: () => void,
     tracing?: Tracing,
+    producerIds: ProducerIdSource = new ProducerIdManager(context),
   ) {
     const { runtime, metadata } = context;
     const settings = producerSettings(options);
@@ -78,7 +92,8 @@ export class Producer implements AsyncDisposable {
     this.#settings = settings;
     this.#onClosed = onClosed;
     this.#tracing = tracing;
-    this.#producerIds = new ProducerIdManager(context);
+    this.#producerIds = producerIds;
+    this.#options = options;
     this.#sender = new Sender(context, settings, {
       expireBacklog: (nowMs) => this.#accumulator.expireBacklog(nowMs),
       onDrained: () => this.#accumulator.pool.clear(),
@@ -188,6 +203,8 @@ export class Producer implements AsyncDisposable {
       );
     const isAtomic = options.atomic === true || expected !== undefined;
     if (isAtomic) for (const record of records) this.#validate(record, signal);
+    if (isAtomic && expected === undefined && maySpanPartitions(records))
+      return this.#sendAcrossPartitions(records, { ...options, acks });
     let started: StartedWork | undefined;
     if (this.#closeReason !== undefined) {
       group.onFailed(this.#closeReason, records.length);
@@ -209,6 +226,73 @@ export class Producer implements AsyncDisposable {
     }
     if (signal === undefined) return group.promise;
     return raceAbort(group.promise, signal, () => started);
+  }
+
+  #sendAcrossPartitions(
+    records: readonly ProducerRecord[],
+    { acks, signal }: SendOptions,
+  ): Promise<SentBatch> {
+    if (acks !== 'all')
+      throw invalidRequest(`an atomic batch across partitions needs acks "all", not "${acks}"`);
+    this.#atomicBatches ??= this.#createTransactionManager(undefined, undefined);
+    let started: StartedWork | undefined;
+    const sent = this.#atomicBatches.run((transaction) => {
+      throwIfAborted(signal);
+      started = { lastError: undefined };
+      return transaction.sendBatch(records);
+    });
+    return signal === undefined ? sent : raceAbort(sent, signal, () => started);
+  }
+
+  /**
+   * Runs `body` in a transaction: its records and offsets take effect together or not at all. The
+   * transaction commits when `body` returns, and aborts if `body` throws or one of its writes fails.
+   * Its writes always use `acks: 'all'`.
+   *
+   * A producer runs one transaction at a time and queues the others, so do not await one inside
+   * another. Calls of {@link send} on the producer itself are never part of a transaction.
+   *
+   * @returns The result of `body`, once the commit is final.
+   * @throws `OUTCOME_UNKNOWN` with the outcome `maybe-written` if the commit got no definite response.
+   * After any other error, including one from `body`, the transaction has no effect. After
+   * `PRODUCER_FENCED`, another producer owns the transactional ID and this one should be closed.
+   * @example
+   * ```ts
+   * await producer.transaction(async (tx) => {
+   *   await tx.send({ topic: 'debits', key: 'alice', value: '10' });
+   *   await tx.send({ topic: 'credits', key: 'bob', value: '10' });
+   * });
+   * ```
+   */
+  async transaction<Result>(
+    body: (transaction: Transaction) => Result | Promise<Result>,
+  ): Promise<Result> {
+    if (typeof body !== 'function') throw invalidRequest('transaction: expected a function');
+    if (this.#closeReason !== undefined) throw this.#closeReason;
+    this.#transactions ??= this.#createTransactionManager(
+      this.#options.transactionalId,
+      this.#tracing,
+    );
+    return this.#transactions.run(body);
+  }
+
+  #createTransactionManager(
+    transactionalId: string | undefined,
+    tracing: Tracing | undefined,
+  ): TransactionManager {
+    const { transactionTimeoutMs, deliveryTimeoutMs } = this.#settings;
+    const options: ProducerOptions = {
+      ...this.#options,
+      acks: 'all',
+      idempotent: true,
+      deliveryTimeoutMs: Math.min(deliveryTimeoutMs, transactionTimeoutMs),
+    };
+    return new TransactionManager(this.#context, {
+      transactionalId,
+      transactionTimeoutMs,
+      deliveryTimeoutMs,
+      createWriter: (ids) => new Producer(this.#context, options, () => undefined, tracing, ids),
+    });
   }
 
   /** Creates a {@link BulkWriter}, which streams many records without a promise for each. */
@@ -238,7 +322,7 @@ export class Producer implements AsyncDisposable {
    */
   async flush(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = validateOptions(options, 'flush');
-    const flushed = this.#accumulator.flush();
+    const flushed = Promise.all([this.#accumulator.flush(), this.#atomicBatches?.flush()]);
     await (signal === undefined ? flushed : raceAbort(flushed, signal));
   }
 
@@ -274,7 +358,9 @@ export class Producer implements AsyncDisposable {
     const { clock } = this.#context.runtime;
     this.#closeReason ??= closed;
     await waitForCallback({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
-      void this.#accumulator.flush().then(() => this.#sender.finish().then(end));
+      void Promise.all([this.flush(), this.#transactions?.flush()]).then(() =>
+        this.#sender.finish().then(end),
+      );
       return () => undefined;
     });
     this.#shutDown(closed);
@@ -285,6 +371,8 @@ export class Producer implements AsyncDisposable {
     this.#closeReason ??= error;
     this.#stopWatching();
     this.#producerIds.close();
+    this.#transactions?.close(error);
+    this.#atomicBatches?.close(error);
     this.#accumulator.close(error);
     this.#sender.close(error);
   }

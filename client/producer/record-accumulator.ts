@@ -259,7 +259,7 @@ export class RecordAccumulator {
         records.some((other) => other.topic !== first.topic || other.partition !== first.partition)
       )
         throw invalidRequest(
-          'all records of an atomic batch must have the same topic and partition',
+          'all records of a batch with expectedOffset must have the same topic and partition',
         );
       const appended = this.#startBatch(partition, records, { acks, ...plan }, wallMs);
       this.#spend(records.length, appended.open.byteLength);

@@ -2,15 +2,16 @@
  * The RPCs that a controller serves to other nodes. Every controller accepts heartbeats and
  * election reports. Only the active controller accepts changes.
  */
-import type {
-  AllocateProducerIdsRequest,
-  AlterPartitionsRequest,
-  HeartbeatRequest,
-  HeartbeatResponse,
-  PromiseAnswersRequest,
-  ReadEventsRequest,
-  ReadEventsResponse,
-  RegisterBrokerRequest,
+import {
+  type AllocateProducerIdsRequest,
+  type AlterPartitionsRequest,
+  type HeartbeatRequest,
+  type HeartbeatResponse,
+  type PromiseAnswersRequest,
+  type ReadEventsRequest,
+  type ReadEventsResponse,
+  type RegisterBrokerRequest,
+  ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import {
   type ControlMethod,
@@ -20,6 +21,7 @@ import {
 import type { LinkService } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { EventJournal } from '../events/event-journal.ts';
@@ -32,6 +34,7 @@ import { decideHeartbeat } from '../state/core/brokers/heartbeat.ts';
 import { decideRegistration } from '../state/core/brokers/registration.ts';
 import { brokerPresence, claimStampRenewal } from '../state/core/brokers/sessions.ts';
 import { decideProducerIds } from '../state/core/cluster.ts';
+import type { EventDraft } from '../state/core/decision.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
@@ -68,6 +71,9 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       controlHandler(controlMethods.meet, () => Promise.resolve(options.identity)),
       brokerMethod(controlMethods.allocateProducerIds, (request) =>
         allocateProducerIds(options, request),
+      ),
+      brokerMethod(controlMethods.reportHangingTransaction, (request) =>
+        recordHangingTransaction(options, request),
       ),
       controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
         readEvents(options, request, (count) => throttle.admit(count, deadlineMs)),
@@ -183,6 +189,28 @@ async function allocateProducerIds(
 ) {
   const { response } = await queue.decide((image) => decideProducerIds(image, request));
   return response;
+}
+
+async function recordHangingTransaction(
+  { queue }: ControlServiceOptions,
+  { subject, isCommit, ...evidence }: ReportHangingTransactionRequest,
+) {
+  const reason = isCommit
+    ? 'its leader committed a hanging transaction whose marker had been lost'
+    : 'its leader aborted a hanging transaction that no coordinator knew to be committed';
+  const event: EventDraft = {
+    kind: 'transaction-resolved',
+    subject: subject.slice(0, 2 * limits.maxTopicNameBytes),
+    reason,
+    evidence,
+  };
+  await queue.decide(() => ({
+    kind: 'decided',
+    records: [],
+    events: [event],
+    response: undefined,
+  }));
+  return {};
 }
 
 function acceptElectionReports(

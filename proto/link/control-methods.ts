@@ -23,6 +23,8 @@ import {
   ReadEventsResponse,
   RegisterBrokerRequest,
   RegisterBrokerResponse,
+  ReportHangingTransactionRequest,
+  ReportHangingTransactionResponse,
 } from '../generated/highwater/peer/v1/control.ts';
 import type { RpcCodec } from '../runtime/rpc.ts';
 import type { LinkCall, LinkCallHandler, LinkRequests } from './requests.ts';
@@ -52,6 +54,11 @@ export const controlMethods = {
   readCommitted: method(9, ReadCommittedRequest, ReadCommittedResponse),
   readCallers: method(11, ReadCallersRequest, ReadCallersResponse),
   allocateProducerIds: method(6, AllocateProducerIdsRequest, AllocateProducerIdsResponse),
+  reportHangingTransaction: method(
+    20,
+    ReportHangingTransactionRequest,
+    ReportHangingTransactionResponse,
+  ),
 };
 
 /** One-way notices. Their numbers are distinct from the method numbers. */

@@ -141,6 +141,26 @@ export const errorTable = {
     'The log end offset differs from the offset that the conditional append expected.',
   ),
   // Transactions
+  TRANSACTION_ABORTED: permanent(
+    'ABORTED',
+    'The transaction was aborted, for example by its timeout. The producer can begin another.',
+  ),
+  UNKNOWN_TRANSACTIONAL_ID: permanent(
+    'NOT_FOUND',
+    'The transactional ID was never used or has expired.',
+  ),
+  INVALID_TRANSACTION_TIMEOUT: permanent(
+    'INVALID_ARGUMENT',
+    'The transaction timeout is not between 1 and transaction-max-timeout-ms.',
+  ),
+  UNSTABLE_OFFSETS: transient(
+    'UNAVAILABLE',
+    'An unfinished transaction may still change the committed offsets.',
+  ),
+  STALE_CONNECTION: transient(
+    'ABORTED',
+    'The request may belong to an earlier transaction; repeat it on a new connection.',
+  ),
   INVALID_TRANSACTION_STATE: permanent(
     'FAILED_PRECONDITION',
     "The request is not allowed in the current state of the producer's transaction.",

@@ -29,6 +29,7 @@ export const eventKinds = [
   'voters-changed',
   'voter-storage-lost',
   'features-finalised',
+  'transaction-resolved',
 ] as const;
 
 export type EventKind = (typeof eventKinds)[number];

@@ -173,6 +173,12 @@ export const limits = {
    * before serving. Creating more fails with INVALID_REQUEST, but existing groups always load.
    */
   maxShardGroups: 5_000,
+  /** Transactional IDs per partition of `__transactions`. */
+  maxShardTransactionalIds: 20_000,
+  /** Partitions and groups in one transaction. */
+  maxTransactionParticipants: 10_000,
+  /** The batch header stores the producer epoch as a signed 16-bit integer. */
+  maxProducerEpoch: 32_767,
   /** Nested messages in one decoded message, at any depth. More fails with INVALID_REQUEST. */
   maxNestedMessages: 400_000,
   /**

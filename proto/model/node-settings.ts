@@ -146,6 +146,16 @@ const definitions = {
     7 * dayMs,
     'How long the committed offsets of an empty group are retained. -1 means forever.',
   ),
+  'transaction-max-timeout-ms': define(
+    ms(1_000, 7 * dayMs),
+    900_000,
+    'The longest transaction timeout that a producer may ask for.',
+  ),
+  'transactional-id-retention-ms': define(
+    ms(1_000, 3_650 * dayMs),
+    7 * dayMs,
+    'How long an idle transactional ID is remembered.',
+  ),
   'cleaner-check-ms': define(
     ms(100, dayMs),
     15_000,
@@ -307,6 +317,10 @@ function toConfig(text: (name: SettingName) => string) {
     diskReserveBytes: number('disk-reserve-bytes'),
     retentionCheckMs: number('retention-check-ms'),
     offsetsRetentionMs: number('offsets-retention-ms'),
+    transactions: {
+      maxTimeoutMs: number('transaction-max-timeout-ms'),
+      idRetentionMs: number('transactional-id-retention-ms'),
+    },
     autoCreateTopics: text('auto-create-topics') === 'on',
     cleanerCheckMs: number('cleaner-check-ms'),
     cleanerBytesPerSecond: number('cleaner-bytes-per-second'),

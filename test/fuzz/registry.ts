@@ -11,6 +11,8 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'link-frames': async () => (await import('./targets/peer-link.ts')).linkFramesTarget,
   hello: async () => (await import('./targets/peer-link.ts')).helloTarget,
   'request-envelope': async () => (await import('./targets/peer-link.ts')).requestEnvelopeTarget,
+  'transaction-records': async () =>
+    (await import('./targets/messages.ts')).transactionRecordsTarget,
   'error-details': async () => (await import('./targets/messages.ts')).errorDetailsTarget,
   'log-record': async () => (await import('./targets/stored-files.ts')).logRecordTarget,
   'producer-snapshot': async () =>

@@ -4,10 +4,18 @@ import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { transactionService } from '../../proto/generated/highwater/v1/transaction.ts';
 import type { StreamMethod, UnaryMethod } from '../../proto/runtime/rpc.ts';
 
 export type PublicMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
 
-const services = [adminService, fetchService, groupService, metadataService, produceService];
+const services = [
+  adminService,
+  fetchService,
+  groupService,
+  metadataService,
+  produceService,
+  transactionService,
+];
 
 export const publicMethods = services.flatMap((service) => Object.values<PublicMethod>(service));

@@ -17,9 +17,12 @@ import {
   partitionKey,
 } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
+import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
+import type { TransactionClaim } from '../../coordinator/transaction/participant-guard.ts';
+import { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
@@ -40,6 +43,7 @@ import {
   remoteHostOf,
   type StreamSession,
 } from '../request.ts';
+import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
   type GroupRoster,
   type GroupSummary,
@@ -53,6 +57,7 @@ import { resolveTopicId, type TopicPartitions, toPartitionKeys } from './topic-p
 export interface GroupApiOptions {
   readonly admission: Admission;
   readonly coordinator: GroupCoordinator;
+  readonly transactions: TransactionCoordinator;
   readonly metadata: MetadataSource;
   readonly controller: ControllerGateway;
   readonly partitions: HostedPartitions;
@@ -67,6 +72,7 @@ export interface GroupChange {
 
 export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets'> {
   readonly offsets: readonly GroupOffset[];
+  readonly transaction?: TransactionClaim | undefined;
 }
 
 export interface GroupOffset extends PartitionRef {
@@ -76,6 +82,8 @@ export interface GroupOffset extends PartitionRef {
   readonly note: string;
   /** In a commit, removes the committed offset instead of setting it to `position`. */
   readonly isRemoval?: boolean | undefined;
+  /** In a fetch with `requireStable`, replaces `position` while a transaction may still change it. */
+  readonly isUnstable?: boolean;
 }
 
 export interface CommitResult extends PartitionId {
@@ -88,6 +96,8 @@ export interface FetchOffsetsRequest {
   readonly partitions: readonly TopicPartitions[] | undefined;
   /** The latest generation that the client has seen, which detects a deposed coordinator. */
   readonly generation: number;
+  /** Reports offsets that an unfinished transaction commits as unstable (KIP-447). */
+  readonly requireStable?: boolean;
 }
 
 export interface GroupPageRequest {
@@ -157,6 +167,14 @@ export class GroupApi {
     }
     if (this.#completed.has(request))
       return request.offsets.map(({ topicId, partition }) => ({ topicId, partition }));
+    const { transaction } = request;
+    if (transaction !== undefined) {
+      authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
+      const { guard } = this.#options.transactions;
+      const participant = { kind: 'group', key: request.group } as const;
+      // The last check and the write are in one tick, so no marker can come between them.
+      while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
+    }
     const results = await this.#commit(request);
     if (results.every(({ failure }) => failure === undefined)) this.#completed.add(request);
     return results;
@@ -184,12 +202,16 @@ export class GroupApi {
         const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
         throw new HighwaterError('NOT_COORDINATOR', message, { facts: { generation } });
       }
-      return [...(requested ?? committedKeys(image, state))].flatMap((key) => {
+      const unstable = request.requireStable ? unstablePartitions(state) : new Set<PartitionKey>();
+      return [
+        ...(requested ?? new Set([...committedKeys(image, state), ...unstable])),
+      ].flatMap<GroupOffset>((key) => {
+        const { topicId, partition } = parsePartitionKey(key);
+        const topic = image.topics.get(topicId)?.name ?? '';
+        if (unstable.has(key)) return { topicId, topic, partition, note: '', isUnstable: true };
         const committed = state.offsets.get(key);
         if (committed === undefined) return [];
         const { offset, leaderEpoch, note } = committed;
-        const { topicId, partition } = parsePartitionKey(key);
-        const topic = image.topics.get(topicId)?.name ?? '';
         return { topicId, topic, partition, position: { offset, leaderEpoch }, note };
       });
     });

@@ -12,12 +12,14 @@ import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { ProducerVerdict } from '../../replication/core/inputs.ts';
 import type { ProduceOptions } from '../../replication/partition.ts';
+import type { Principal } from '../../security/authenticator.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
 import { createFailure, errorToFailure, type Failure } from '../request.ts';
 import type { PartitionWrite } from './produce-request.ts';
 
 /** A batch with a valid header that is about to be appended. The same object is used for every check. */
 export interface AppendCandidate extends ProduceOptions {
+  readonly principal: Principal;
   readonly hosted: HostedPartition;
   readonly write: PartitionWrite;
   readonly batch: Buffer;
@@ -169,7 +171,10 @@ function queueKey({ hosted: { replica }, header }: AppendCandidate): string {
 
 /** Deduplication comes before every check (rule 6.9), so the replica handles all other batches. */
 function wouldBeAppended({ hosted: { replica }, header }: AppendCandidate): boolean {
-  return replica.isLeader && replica.log.checkSequence(header)?.kind === 'fresh';
+  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
+  // The marker of the producer's previous transaction arrives while the next one is being verified.
+  if (verdict?.kind === 'rejected') return verdict.code === 'CONCURRENT_TRANSACTIONS';
+  return verdict?.kind === 'fresh';
 }
 
 /** DUPLICATE_SEQUENCE means that the batch was written, but its offset is no longer remembered. */

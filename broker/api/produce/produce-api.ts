@@ -11,12 +11,13 @@
 
 import { copyUnpooled, RetentionDebt, shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type ProducerId, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { type ProducerEpoch, producerEpoch } from '../../../proto/model/offset.ts';
+import { producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
+import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authenticator.ts';
@@ -66,11 +67,6 @@ export interface ProduceApiOptions {
   readonly clock: Clock;
 }
 
-export interface ProducerIdentity {
-  readonly producerId: ProducerId;
-  readonly producerEpoch: ProducerEpoch;
-}
-
 /** What a pending write may keep. The full context would retain the connection via its signal. */
 interface Writer {
   readonly principal: Principal;
@@ -104,8 +100,6 @@ interface PlannedAppend extends AppendCandidate {
 type CompleteWrite = (index: number, result: WriteResult) => void;
 
 const maxTimeoutMs = 120_000;
-/** The batch header stores the epoch as a signed 16-bit integer. */
-const maxProducerEpoch = 32_767;
 
 export class ProduceApi {
   readonly #options: ProduceApiOptions;
@@ -117,12 +111,11 @@ export class ProduceApi {
    */
   readonly #retention = new RetentionDebt();
   readonly #validationQueue: ValidationQueue;
-  /** The unused part of this broker's ID block. A restart abandons it (rule B6.1). */
-  #producerIds = { next: 0, end: 0 };
-  #allocating: Promise<void> | undefined;
+  readonly #producerIds: ProducerIdAllocator;
 
   constructor(options: ProduceApiOptions) {
     this.#options = options;
+    this.#producerIds = new ProducerIdAllocator(options.controller);
     this.#validationQueue = new ValidationQueue(options.clock);
     this.#gate = new AppendGate(options.clock, (append, failure) => this.#finish(append, failure));
   }
@@ -175,20 +168,9 @@ export class ProduceApi {
     // Any writer may have a producer ID: its epoch only fences in partitions that it writes to.
     if (!this.#options.admission.allowsAny(context, 'write', 'topic'))
       this.#options.admission.authorize(context, 'idempotent-write', { kind: 'cluster' });
-    if (current !== undefined && current.producerEpoch < maxProducerEpoch)
+    if (current !== undefined && current.producerEpoch < limits.maxProducerEpoch)
       return { ...current, producerEpoch: producerEpoch(current.producerEpoch + 1) };
-    while (this.#producerIds.next >= this.#producerIds.end) {
-      this.#allocating ??= this.#allocateProducerIds().finally(() => {
-        this.#allocating = undefined;
-      });
-      await this.#allocating;
-    }
-    return { producerId: producerId(this.#producerIds.next++), producerEpoch: producerEpoch(0) };
-  }
-
-  async #allocateProducerIds(): Promise<void> {
-    const { first, count } = await this.#options.controller.allocateProducerIds();
-    this.#producerIds = { next: first, end: first + count };
+    return { producerId: await this.#producerIds.next(), producerEpoch: producerEpoch(0) };
   }
 
   #createWriter(context: RequestContext): Writer {
@@ -326,6 +308,7 @@ export class ProduceApi {
     const { deadlineMs, payload, complete } = plan;
     const acks = (plan.usesTopicAcks && topic.kafkaAcksOne) || plan.acks;
     this.#gate.submit({
+      principal: plan.writer.principal,
       hosted,
       write,
       batch,

@@ -30,6 +30,10 @@ export interface PartitionWrite extends PartitionRef {
   readonly leaderEpoch?: LeaderEpoch | undefined;
   /** If set, the write fails unless the log ends at exactly this offset. */
   readonly expectedOffset?: Offset | undefined;
+  /** Required for a transactional batch. */
+  readonly transactionalId?: string | undefined;
+  /** True if the client must have added the partition to its transaction itself (TV1). */
+  readonly verifyOnly?: boolean | undefined;
 }
 
 export interface PlainRecord {

@@ -1,5 +1,6 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import type { ProducerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
@@ -15,6 +16,7 @@ import {
   type Groups,
   type Member,
   type PartitionKey,
+  type PendingOffsets,
   replay,
 } from './core/group-state.ts';
 import {
@@ -39,6 +41,7 @@ import {
   decideOffsetDeletion,
   type ExpiryClock,
 } from './core/offsets.ts';
+import { decideTransactionEnd } from './core/pending-offsets.ts';
 import {
   checkPoll,
   decideProgress,
@@ -73,7 +76,11 @@ const groupStateMachine: StateMachine<Groups, GroupRecord> = {
   decode: decodeGroupRecord,
   // Any number of offsets can be committed or deleted together. A group's tombstone comes last.
   isIndependent: ({ kind }) =>
-    kind === 'offset' || kind === 'offset-removed' || kind === 'head-removed',
+    kind === 'offset' ||
+    kind === 'pending-offset' ||
+    kind === 'pending-offset-removed' ||
+    kind === 'offset-removed' ||
+    kind === 'head-removed',
   // No group has an empty name.
   noOp: { kind: 'head-removed', group: '' },
 };
@@ -232,6 +239,19 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     if (decision.records.length > 0) this.classic.touch(group, commit.member);
     await this.writeAndWait(decision.records);
     return decision.errors;
+  }
+
+  /** A producer's offsets that await their transaction's marker, including uncommitted ones. */
+  pendingOffsets(group: string, producer: ProducerId): PendingOffsets | undefined {
+    this.checkReady();
+    return this.state.get(group)?.pendingOffsets.get(producer);
+  }
+
+  /** Commits or discards a producer's pending offsets. */
+  async endTransaction(group: string, producer: ProducerId, isCommit: boolean): Promise<void> {
+    const records = decideTransactionEnd(this.#open(group), producer, isCommit);
+    this.writer.checkWritable();
+    await (records.length > 0 ? this.writeAndWait(records) : this.proveLeadership());
   }
 
   /** Deletes offsets. Resolves to one error code per partition, or undefined if there is no such group. */

@@ -7,14 +7,16 @@
  * | `["g", group]` | head |
  * | `["m", group, member]` | member, of any protocol |
  * | `["o", group, topic id, partition]` | committed offset |
+ * | `["p", group, topic id, partition, producer id]` | offset in an unfinished transaction |
  */
 import {
   ClassicMemberState,
   GroupRecord as GroupRecordMessage,
   type PartitionKey as PartitionKeyMessage,
+  PendingOffset,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import { isUuid, topicId } from '../../../proto/model/ids.ts';
+import { isUuid, type ProducerId, producerId, topicId } from '../../../proto/model/ids.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
 import {
@@ -22,6 +24,7 @@ import {
   classicPhases,
   type GroupRecord,
   type Member,
+  type OffsetRecord,
   type Ownership,
   type PartitionKey,
   parsePartitionKey,
@@ -52,13 +55,18 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
       });
     case 'member-removed':
       return encodeTombstone(['m', record.group, record.member]);
-    case 'offset': {
-      const { offset, leaderEpoch, note, committedAtMs } = record.offset;
+    case 'offset':
       return encodeValue(offsetKey(record), {
         kind: 'offset',
-        value: { position: { offset, leaderEpoch }, note, committedAtMs },
+        value: offsetMessage(record.offset),
       });
+    case 'pending-offset': {
+      const { writer, offset, order } = record;
+      const value = { offset: offsetMessage(offset), producerEpoch: writer.producerEpoch, order };
+      return encodeValue(offsetKey(record, writer.producerId), { kind: 'pendingOffset', value });
     }
+    case 'pending-offset-removed':
+      return encodeTombstone(offsetKey(record, record.producerId));
     case 'offset-removed':
       return encodeTombstone(offsetKey(record));
   }
@@ -107,6 +115,8 @@ export function decodeGroupRecord(
       };
       return { kind: 'member', group, member };
     }
+    case 'pendingOffset':
+      return decodePendingOffset(parts, body.value);
     case 'offset': {
       const { position, note, committedAtMs } = body.value;
       const id = parsePartition(name, partition);
@@ -130,12 +140,38 @@ function encodeTombstone(key: readonly unknown[]): StoredRecord {
   return { key: Buffer.from(JSON.stringify(key)), value: null };
 }
 
-function offsetKey(record: { readonly group: string; readonly partition: PartitionKey }): string[] {
+function offsetKey(
+  record: { readonly group: string; readonly partition: PartitionKey },
+  pendingFor?: ProducerId,
+): string[] {
   const { topicId: id, partition } = parsePartitionKey(record.partition);
-  return ['o', record.group, id, String(partition)];
+  const parts = [record.group, id, String(partition)];
+  return pendingFor === undefined ? ['o', ...parts] : ['p', ...parts, String(pendingFor)];
 }
 
-function decodeTombstone([kind, group, name, partition]: readonly string[]):
+function offsetMessage({ offset, leaderEpoch, note, committedAtMs }: OffsetRecord) {
+  return { position: { offset, leaderEpoch }, note, committedAtMs };
+}
+
+function decodePendingOffset(
+  parts: readonly string[],
+  { offset, producerEpoch, order }: PendingOffset,
+): GroupRecord | undefined {
+  const key = decodeTombstone(parts);
+  if (key?.kind !== 'pending-offset-removed' || offset?.position === undefined) return undefined;
+  const { position, note, committedAtMs } = offset;
+  const writer = { producerId: key.producerId, producerEpoch };
+  return {
+    kind: 'pending-offset',
+    group: key.group,
+    partition: key.partition,
+    writer,
+    order,
+    offset: { ...position, note, committedAtMs },
+  };
+}
+
+function decodeTombstone([kind, group, name, partition, producer = '']: readonly string[]):
   | GroupRecord
   | undefined {
   if (group === undefined) return undefined;
@@ -143,6 +179,18 @@ function decodeTombstone([kind, group, name, partition]: readonly string[]):
   if (name === undefined) return undefined;
   if (kind === 'm') return { kind: 'member-removed', group, member: name };
   const id = parsePartition(name, partition);
+  if (
+    kind === 'p' &&
+    id !== undefined &&
+    /^\d{1,16}$/.test(producer) &&
+    Number.isSafeInteger(Number(producer))
+  )
+    return {
+      kind: 'pending-offset-removed',
+      group,
+      partition: id,
+      producerId: producerId(Number(producer)),
+    };
   if (kind !== 'o' || id === undefined) return undefined;
   return { kind: 'offset-removed', group, partition: id };
 }

@@ -147,6 +147,18 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     });
   }
 
+  /** Returns the shard of one partition of the internal topic. Throws NOT_COORDINATOR if there is none here. */
+  shardAt(partition: PartitionNumber): Shard {
+    const topic = this.#topic();
+    const replica = topic && this.#options.replicas()?.find(topic.topicId, partition);
+    const shard = replica && this.#shards.get(replica)?.shard;
+    if (shard !== undefined) return shard;
+    throw new HighwaterError(
+      'NOT_COORDINATOR',
+      `this broker does not lead ${this.#definition.topic.name}/${partition}`,
+    );
+  }
+
   /** Returns every shard that this broker leads, for listings. Throws if one could be missing. */
   shards(): Shard[] {
     this.#checkRegistered();

@@ -2,6 +2,7 @@
 
 import type * as wire from '../../../proto/generated/highwater/v1/group.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { MemberRequest, MemberResponse } from '../../api/group/member-stream.ts';
 import type { MethodRouter } from './method-router.ts';
@@ -22,7 +23,15 @@ export function registerGroupService(router: MethodRouter, { groups }: BrokerApi
   }));
   router.unary(groupService.fetchOffsets, async (context, request) => {
     const partitions = request.partitions.length === 0 ? undefined : request.partitions;
-    return { offsets: await groups.fetchOffsets(context, { ...request, partitions }) };
+    const offsets = await groups.fetchOffsets(context, {
+      ...request,
+      partitions,
+      requireStable: true,
+    });
+    const unstable = offsets.find(({ isUnstable }) => isUnstable);
+    if (unstable === undefined) return { offsets };
+    const message = `the offset of ${unstable.topic}/${unstable.partition} is part of an unfinished transaction, which must end or time out first`;
+    throw new HighwaterError('UNSTABLE_OFFSETS', message);
   });
   router.unary(groupService.listGroups, (context, request) => groups.list(context, request));
   router.unary(groupService.describeGroup, (context, { group }) => groups.describe(context, group));

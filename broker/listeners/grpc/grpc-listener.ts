@@ -19,6 +19,7 @@ import { registerFetchService } from './fetch-service.ts';
 import { registerGroupService } from './group-service.ts';
 import { type BrokerIdentity, MethodRouter } from './method-router.ts';
 import { registerProduceService } from './produce-service.ts';
+import { registerTransactionService } from './transaction-service.ts';
 
 export function registerGrpcServices(
   registry: RpcRegistry,
@@ -29,6 +30,7 @@ export function registerGrpcServices(
   registerProduceService(router, api);
   registerFetchService(router, api);
   registerGroupService(router, api);
+  registerTransactionService(router, api);
   registerMetadataService(router, api);
   registerAdminService(router, api);
 }

@@ -52,10 +52,10 @@ function decodeRequest(request: wire.ProduceRequest): ProduceRequest {
   const declaredBytes = request.partitions.reduce((sum, write) => sum + write.batchBytes, 0);
   let start = 0;
   const partitions = request.partitions.map((write): PartitionWrite => {
-    const { topicId, topic, partition, leaderEpoch, expectedOffset } = write;
+    const { topicId, topic, partition, leaderEpoch, transactionalId, expectedOffset } = write;
     const data = decodeData(write, payload, start, declaredBytes);
     start += write.batchBytes;
-    return { topicId, topic, partition, leaderEpoch, expectedOffset, data };
+    return { topicId, topic, partition, leaderEpoch, transactionalId, expectedOffset, data };
   });
   const timeoutMs = request.timeoutMs || defaultTimeoutMs;
   return {

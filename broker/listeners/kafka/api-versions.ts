@@ -4,13 +4,16 @@ import { encodeResponse } from '../../../proto/kafka/envelope.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { ResponseOf } from '../../../proto/kafka/schema.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels, supportsFeature } from '../../../proto/model/feature-levels.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { clusterError } from './errors.ts';
 import { KafkaRouter } from './router.ts';
 
 /** The name under which Kafka's tools see the cluster's feature level. */
 export const featureName = 'highwater.version';
+
+/** Clients that know KIP-890 use it only if this feature is finalized at version 2. */
+const transactionFeature = 'transaction.version';
 
 export function registerApiVersions(router: KafkaRouter, { metadata }: BrokerApi): void {
   router.register(apiVersionsApi, {
@@ -30,9 +33,14 @@ export function registerApiVersions(router: KafkaRouter, { metadata }: BrokerApi
 /** The level is 0 until metadata is loaded. It never decreases, so it can be its own epoch. */
 function describeFeatures(level: number): ResponseOf<typeof apiVersionsApi> {
   const { featureMin, featureMax } = featureLevels;
-  const supportedFeatures = [{ name: featureName, minVersion: featureMin, maxVersion: featureMax }];
+  const supportedFeatures = [
+    { name: featureName, minVersion: featureMin, maxVersion: featureMax },
+    { name: transactionFeature, minVersion: 1, maxVersion: 2 },
+  ];
   if (level === 0) return { supportedFeatures };
   const finalizedFeatures = [{ name: featureName, minVersionLevel: level, maxVersionLevel: level }];
+  if (supportsFeature(level, 'transactions'))
+    finalizedFeatures.push({ name: transactionFeature, minVersionLevel: 2, maxVersionLevel: 2 });
   return { supportedFeatures, finalizedFeatures, finalizedFeaturesEpoch: level };
 }
 

@@ -6,7 +6,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { RequestContext } from '../../api/request.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
-import { type ErrorMapping, groupError, kafkaError } from './errors.ts';
+import { type ErrorMapping, groupError, kafkaError, transactionError } from './errors.ts';
 import { servePerKey } from './per-key.ts';
 import { type KafkaContext, KafkaRouter } from './router.ts';
 
@@ -20,6 +20,10 @@ const kinds: Readonly<Record<number, CoordinatorKind>> = {
   0: {
     find: ({ groups }, context, key) => groups.findCoordinator(context, key),
     mapError: groupError,
+  },
+  1: {
+    find: ({ transactions }, context, key) => transactions.findCoordinator(context, key),
+    mapError: transactionError,
   },
 };
 

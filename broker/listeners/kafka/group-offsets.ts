@@ -69,7 +69,7 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
       const results = await servePerKey(
         context,
         queries.keys(),
-        (groupId) => fetchGroup(groups, context, queryOf(groupId)),
+        (groupId) => fetchGroup(groups, context, queryOf(groupId), request.requireStable),
         (groupId, error) => failedGroup(queryOf(groupId), error),
       );
       return { ...results[0], groups: results };
@@ -98,7 +98,7 @@ export function toTopicPartitions(topic: TopicRef, indexes: readonly number[]): 
 }
 
 /** Translates the topics of a commit request for `commit`, and its results back. */
-async function commitTopics(
+export async function commitTopics(
   topics: readonly (NamedTopic & Pick<CommitTopic, 'partitions'>)[],
   commit: (offsets: GroupOffset[]) => Promise<readonly CommitResult[]>,
 ) {
@@ -134,7 +134,7 @@ function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset
 }
 
 /** Builds a response that mirrors the request's topics, visiting the partitions in order. */
-function withErrorCodes<Partition extends { readonly partitionIndex: number }>(
+export function withErrorCodes<Partition extends { readonly partitionIndex: number }>(
   topics: readonly (NamedTopic & { readonly partitions: readonly Partition[] })[],
   errorCodeOf: (topic: NamedTopic, partition: Partition) => number,
 ) {
@@ -167,6 +167,7 @@ async function fetchGroup(
   groups: GroupApi,
   context: KafkaContext,
   query: GroupQuery,
+  requireStable: boolean,
 ): Promise<FetchedGroup> {
   const { groupId, memberEpoch = 0 } = query;
   const requested = query.topics?.map((topic) => {
@@ -182,6 +183,7 @@ async function fetchGroup(
       failure ? [] : toTopicPartitions(ref, partitionIndexes),
     ),
     generation: memberEpoch,
+    requireStable,
   });
   const byTopic = new Map<string, Map<number, GroupOffset>>();
   const isById = requested === undefined || requested[0]?.name === '';
@@ -236,7 +238,7 @@ function failedGroup({ groupId, topics }: GroupQuery, error: HighwaterError): Fe
 function fetchedPartition(partitionIndex: number, errorCode: number, entry?: GroupOffset) {
   return {
     partitionIndex,
-    errorCode,
+    errorCode: entry?.isUnstable ? kafkaErrors.UNSTABLE_OFFSET_COMMIT : errorCode,
     committedOffset: entry?.position?.offset ?? -1,
     // The unknown epoch is 0 here, and -1 in Kafka.
     committedLeaderEpoch: entry?.position?.leaderEpoch || -1,

@@ -8,7 +8,6 @@ import {
   zeroUuid,
 } from '../../../proto/kafka/schema.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { RoutingApi } from '../../api/metadata/routing-api.ts';
 import type {
@@ -16,13 +15,7 @@ import type {
   ProduceResponse,
   WriteResult,
 } from '../../api/produce/produce-request.ts';
-import {
-  clusterError,
-  type KafkaError,
-  kafkaError,
-  produceError,
-  transactionError,
-} from './errors.ts';
+import { clusterError, type KafkaError, kafkaError, produceError } from './errors.ts';
 import {
   LeaderHints,
   lookupError,
@@ -31,6 +24,7 @@ import {
   toTopicRef,
 } from './partitions.ts';
 import { type KafkaContext, type KafkaPeer, KafkaRouter } from './router.ts';
+import { producerError, toProducerIdentity } from './transactions.ts';
 
 type Request = RequestOf<typeof produceApi>;
 type Response = ResponseOf<typeof produceApi>;
@@ -50,6 +44,8 @@ const ackLevels = new Map<number, Acks>([
 ]);
 /** Kafka applies the timeout only to acks=-1, so other clients may send any value. */
 const leaderAckTimeoutMs = 30_000;
+/** From this version on, a write adds its partition to the transaction (KIP-890). */
+const firstTv2Version = 12;
 
 export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
   router.register(produceApi, {
@@ -58,16 +54,23 @@ export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
     fail: (error, request, { peer }) => refuse(request, peer, produceError(error)),
   });
   router.register(initProducerIdApi, {
-    async handle(context, { transactionalId }) {
-      if (transactionalId !== null)
-        throw new HighwaterError('INVALID_REQUEST', 'transactions are not supported');
+    async handle(context, request) {
+      const { transactionalId, transactionTimeoutMs: timeoutMs } = request;
+      if (transactionalId !== null) {
+        const current = request.producerId === -1 ? undefined : toProducerIdentity(request);
+        return api.transactions.init(context, transactionalId, {
+          timeoutMs,
+          current,
+          instance: '',
+        });
+      }
       // As in Kafka, an idempotent producer always gets a new ID, even if it names its current one.
       return api.produce.initProducer(context);
     },
-    fail(error, { transactionalId }) {
+    fail(error, { transactionalId }, { version }) {
       const isClusterDenial = transactionalId === null && error.code === 'PERMISSION_DENIED';
       return {
-        ...(isClusterDenial ? clusterError(error) : transactionError(error)),
+        ...(isClusterDenial ? clusterError(error) : producerError(error, version >= 4)),
         producerEpoch: -1,
       };
     },
@@ -96,11 +99,18 @@ function produce(
 
   const partitions: (PartitionWrite & { data: Buffer })[] = [];
   const outline: TopicOutline[] = [];
+  const transactionalId = request.transactionalId ?? undefined;
+  const verifyOnly = context.version < firstTv2Version;
   for (const { name, topicId, partitionData } of request.topicData) {
     const topic = toTopicRef(name, topicId);
     outline.push({ name, topicId, partitionCount: partitionData.length });
     for (const { index, records } of partitionData)
-      partitions.push({ ...toPartitionRef(topic, index), data: records });
+      partitions.push({
+        ...toPartitionRef(topic, index),
+        data: records,
+        transactionalId,
+        verifyOnly,
+      });
   }
   const pending = api.produce.produce(context, {
     requestId: 0,

@@ -13,6 +13,8 @@ import { registerLogOffsets } from './log-offsets.ts';
 import { registerMetadata } from './metadata.ts';
 import { registerProduce } from './produce.ts';
 import { KafkaRouter } from './router.ts';
+import { registerTransactionAdmin } from './transaction-admin.ts';
+import { registerTransactions } from './transactions.ts';
 
 /** Each function registers the handlers of one family of APIs. */
 const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
@@ -29,6 +31,8 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerGroupMembership,
   registerGroupOffsets,
   registerGroupAdmin,
+  registerTransactions,
+  registerTransactionAdmin,
 ];
 
 export function createKafkaRouter(api: BrokerApi): KafkaRouter {

@@ -11,6 +11,7 @@ import { addProcessMetrics } from './process-metrics.ts';
 import { type HistogramData, MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
 import type { TopicTraffic, TrafficStats } from './traffic.ts';
+import { addTransactionMetrics } from './transaction-metrics.ts';
 
 const maxTopicSeries = 1_000;
 
@@ -42,6 +43,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addTopicMetrics(registry, node);
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);
+  addTransactionMetrics(registry, node);
   addProcessMetrics(registry);
   return registry;
 }

@@ -26,6 +26,7 @@ export interface BatchSequence {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
+  readonly transactionalId?: string;
 }
 
 /** The settings that a batch is created with. */
@@ -145,7 +146,14 @@ export class ProducerBatch<Waiters> {
       invariant(builder !== undefined, 'a batch without bytes has a builder');
       this.#recordCount = builder.recordCount;
       const { producerId, producerEpoch, baseSequence } = sequence ?? unsequenced;
-      const encoded = builder.seal({ producerId, producerEpoch, baseSequence, codec });
+      const isTransactional = sequence?.transactionalId !== undefined;
+      const encoded = builder.seal({
+        producerId,
+        producerEpoch,
+        baseSequence,
+        codec,
+        isTransactional,
+      });
       const { memory } = builder;
       this.plan.memory = memory;
       // A compressed batch has its own memory; an uncompressed one is a view of the builder's

@@ -9,6 +9,8 @@ import type { BatchSequence, ProducerBatch } from './producer-batch.ts';
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
+  /** Set if the identity is that of a transaction. Only its coordinator can bump the epoch. */
+  readonly transactionalId?: string;
 }
 
 const sequenceModulus = 2 ** 31;
@@ -50,6 +52,11 @@ export class ProducerSequence {
     this.#next = 0;
   }
 
+  /** Gives up the identity of a transaction that has ended. */
+  end(): void {
+    this.#identity = undefined;
+  }
+
   /** Allocates the sequence numbers of the next batch. */
   take(recordCount: number): BatchSequence | undefined {
     if (this.#identity === undefined) return undefined;
@@ -69,13 +76,13 @@ export class ProducerSequence {
     return wallMs - previous > maxIdleMs;
   }
 
-  /** Bumps the epoch, or clears the identity if no epochs are left. */
+  /** Bumps the epoch, or clears the identity if this producer cannot. */
   nextEpoch(): void {
     const previous = this.#identity;
     this.#next = 0;
     if (previous === undefined) return;
     this.#identity =
-      previous.producerEpoch >= maxEpoch
+      previous.producerEpoch >= maxEpoch || previous.transactionalId !== undefined
         ? undefined
         : { producerId: previous.producerId, producerEpoch: previous.producerEpoch + 1 };
   }

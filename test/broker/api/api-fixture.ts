@@ -55,6 +55,7 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
       () => undefined,
     ),
     coordinator: undefined as never,
+    transactions: undefined as never,
     storage: () => undefined,
     settings: [],
     random: new SeededRandom(1),

@@ -228,9 +228,9 @@ describe('Producer.sendBatch', () => {
   it.each([
     ['is invalid', { topic: 'orders', timestamp: -1 }],
     ['is for another topic', { topic: 'other' }],
-  ])('writes nothing of an atomic batch if a record %s', async (_, invalid) => {
+  ])('writes nothing of a conditional batch if a record %s', async (_, invalid) => {
     const { cluster, topic, hw } = await ordersCluster();
-    const sent = hw.producer().sendBatch([{ topic: 'orders' }, invalid], { atomic: true });
+    const sent = hw.producer().sendBatch([{ topic: 'orders' }, invalid], { expectedOffset: 0n });
     expect(await cluster.run(rejection(sent))).toMatchObject({ code: 'INVALID_REQUEST' });
     expect(topic.partitions[0]?.end).toBe(0);
   });

@@ -49,6 +49,7 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   readCommitted: 'ReadCommittedRequest',
   readCallers: 'ReadCallersRequest',
   allocateProducerIds: 'AllocateProducerIdsRequest',
+  reportHangingTransaction: 'ReportHangingTransactionRequest',
 };
 
 /** Sends well-formed random controller requests, as an unknown node or impersonating the target. */

@@ -6,6 +6,11 @@ import {
   decodeGroupRecord,
   encodeGroupRecord,
 } from '../../../broker/coordinator/group/record-codec.ts';
+import {
+  decodeTransactionRecord,
+  encodeTransactionRecord,
+} from '../../../broker/coordinator/transaction/record-codec.ts';
+import { StoredTransaction } from '../../../proto/generated/highwater/transaction/v1/records.ts';
 import { encodeRecords } from '../../../proto/metadata/records.ts';
 import {
   decodeErrorDetails,
@@ -100,6 +105,7 @@ const groupKeys = [
   ['g', 'billing'],
   ['m', 'billing', 'member-1'],
   ['o', 'billing', topic, '4'],
+  ['p', 'billing', topic, '4', '7'],
 ];
 
 /** Group coordinator records. Input: a key length byte, the key and the value (empty for null). */
@@ -128,6 +134,34 @@ export const groupRecordsTarget: FuzzTarget = {
       input,
     );
   },
+};
+
+/** The value of a transaction coordinator's record. */
+export const transactionRecordsTarget: FuzzTarget = {
+  name: 'transaction-records',
+  async seeds() {
+    const random = seededRandom(1);
+    return Array.from({ length: 40 }, () => {
+      const sample = StoredTransaction.decode(
+        sampleMessage('highwater.transaction.v1.StoredTransaction', random),
+      );
+      return Buffer.concat(
+        StoredTransaction.encode({
+          ...sample,
+          version: 1,
+          participants: [{ kind: 'group', key: 'billing' }],
+        }),
+      );
+    });
+  },
+  check: (input) =>
+    checkDecoder(
+      {
+        decode: (bytes) => decodeTransactionRecord(Buffer.from('billing'), bytes),
+        encode: (record) => encodeTransactionRecord(record).value ?? Buffer.alloc(0),
+      },
+      input,
+    ),
 };
 
 function joinKeyValue(key: Buffer, value: Buffer): Buffer {

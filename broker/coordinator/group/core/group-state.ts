@@ -7,9 +7,15 @@
  * 2. A partition is reassigned only after its holder has released it or has been removed.
  * 3. The generation increases whenever a member's held or target partitions change.
  */
-import type { PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
-import { partitionNumber } from '../../../../proto/model/ids.ts';
+
+import {
+  type PartitionNumber,
+  type ProducerId,
+  partitionNumber,
+  type TopicId,
+} from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
+import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 
 export type AssignorName = 'uniform' | 'range';
 
@@ -37,6 +43,13 @@ export interface GroupState {
   classic: ClassicHead | undefined;
   readonly classicMembers: Map<string, ClassicMember>;
   readonly offsets: Map<PartitionKey, OffsetRecord>;
+  readonly pendingOffsets: Map<ProducerId, PendingOffsets>;
+}
+
+/** The offsets of one unfinished transaction. `order` rises with each pending offset of a partition. */
+export interface PendingOffsets {
+  readonly writer: ProducerIdentity;
+  readonly offsets: Map<PartitionKey, { readonly offset: OffsetRecord; readonly order: number }>;
 }
 
 /** A group member. Any change rewrites the whole member as one record. */
@@ -134,6 +147,20 @@ export type GroupRecord =
       readonly offset: OffsetRecord;
     }
   | {
+      readonly kind: 'pending-offset';
+      readonly group: string;
+      readonly partition: PartitionKey;
+      readonly writer: ProducerIdentity;
+      readonly offset: OffsetRecord;
+      readonly order: number;
+    }
+  | {
+      readonly kind: 'pending-offset-removed';
+      readonly group: string;
+      readonly partition: PartitionKey;
+      readonly producerId: ProducerId;
+    }
+  | {
       readonly kind: 'offset-removed';
       readonly group: string;
       readonly partition: PartitionKey;
@@ -175,11 +202,31 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
     case 'offset':
       group.offsets.set(record.partition, record.offset);
       return;
+    case 'pending-offset': {
+      const { writer, partition, offset, order } = record;
+      const pending: PendingOffsets = group.pendingOffsets.get(writer.producerId) ?? {
+        writer,
+        offsets: new Map(),
+      };
+      pending.offsets.set(partition, { offset, order });
+      group.pendingOffsets.set(writer.producerId, pending);
+      return;
+    }
+    case 'pending-offset-removed': {
+      const offsets = group.pendingOffsets.get(record.producerId)?.offsets;
+      offsets?.delete(record.partition);
+      if (offsets?.size === 0) group.pendingOffsets.delete(record.producerId);
+      break;
+    }
     case 'offset-removed':
       group.offsets.delete(record.partition);
   }
   // A tombstone may be replayed after its group was deleted, and must not recreate the group.
-  const isBlank = memberCount(group) === 0 && group.offsets.size === 0 && group.generation === 0;
+  const isBlank =
+    memberCount(group) === 0 &&
+    group.offsets.size === 0 &&
+    group.pendingOffsets.size === 0 &&
+    group.generation === 0;
   if (isBlank) groups.delete(record.group);
 }
 
@@ -193,6 +240,7 @@ export function emptyGroup(group: string): GroupState {
     classic: undefined,
     classicMembers: new Map(),
     offsets: new Map(),
+    pendingOffsets: new Map(),
   };
 }
 

@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
+import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 import { checkClassicSender } from './classic.ts';
 import {
   type GroupRecord,
@@ -13,6 +14,7 @@ import {
   parsePartitionKey,
 } from './group-state.ts';
 import { type Decided, identify, type Rejection } from './membership.ts';
+import { discardPending, holdOffsets } from './pending-offsets.ts';
 
 export interface Commit {
   /** Empty for a commit from outside the group, such as an offset reset. */
@@ -21,8 +23,8 @@ export interface Commit {
   readonly instance?: string | undefined;
   /** The group's generation as the member knows it. For a KIP-848 member, its member epoch. */
   readonly generation: number;
-  /** Whether the offsets belong to a transaction, whose producer epoch fences them too. */
-  readonly isTransactional?: boolean | undefined;
+  /** The producer of the transaction that the offsets belong to. Its epoch fences them too. */
+  readonly transaction?: ProducerIdentity | undefined;
   /** Increases with each commit of a member, so that a delayed retry can be detected. */
   readonly sequence?: number | undefined;
   readonly offsets: readonly CommitEntry[];
@@ -57,7 +59,15 @@ export function decideCommit(group: GroupState, commit: Commit): CommitDecision 
       );
     },
   );
-  return { errors, records: [...records.values()] };
+  if (commit.transaction !== undefined)
+    return { errors, records: holdOffsets(group, [...records.values()], commit.transaction) };
+  return {
+    errors,
+    records: [...records].flatMap(([partition, record]) => [
+      record,
+      ...discardPending(group, partition),
+    ]),
+  };
 }
 
 /** Deletes committed offsets, except in topics that the group's members subscribe to. */
@@ -88,6 +98,10 @@ export function decideDelete(group: GroupState): Decided | Rejection {
     const message = `cannot delete group "${group.group}" while it has ${memberCount(group)} members; stop its consumers first`;
     return { kind: 'rejected', code: 'GROUP_NOT_EMPTY', message };
   }
+  if (group.pendingOffsets.size > 0) {
+    const message = `cannot delete group "${group.group}" while an unfinished transaction commits its offsets`;
+    return { kind: 'rejected', code: 'GROUP_NOT_EMPTY', message };
+  }
   const name = group.group;
   const records = Array.from(
     group.offsets.keys(),
@@ -110,11 +124,11 @@ function commitFence(
   commit: Commit,
 ): (partition: PartitionKey) => ErrorCode | undefined {
   if (commit.member === '') {
-    const isBlocked = memberCount(group) > 0 && !commit.isTransactional;
+    const isBlocked = memberCount(group) > 0 && commit.transaction === undefined;
     return () => (isBlocked ? 'GROUP_NOT_EMPTY' : undefined);
   }
   if (group.classic !== undefined) {
-    const isEarly = group.classic.phase === 'syncing' && !commit.isTransactional;
+    const isEarly = group.classic.phase === 'syncing' && commit.transaction === undefined;
     const rejection = checkClassicSender(group, commit);
     return () => rejection?.code ?? (isEarly ? 'REBALANCE_IN_PROGRESS' : undefined);
   }
@@ -155,7 +169,8 @@ export function decideExpiry(
   { nowMs, retentionMs }: ExpiryClock,
 ): readonly GroupRecord[] {
   const hasExpired = (sinceMs: number): boolean => nowMs - sinceMs > retentionMs;
-  const isAbandoned = memberCount(group) === 0 && hasExpired(group.changedAtMs);
+  const isAbandoned =
+    memberCount(group) === 0 && group.pendingOffsets.size === 0 && hasExpired(group.changedAtMs);
   const records: GroupRecord[] = [];
   for (const [partition, { committedAtMs }] of group.offsets) {
     if (!hasExpired(committedAtMs)) continue;

@@ -3,7 +3,7 @@ import { type Reader, Writer, applyBrand, beginNested, beginPacked, checkEnd, ch
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type Offset, offset as makeOffset } from '../../../model/offset.ts';
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
-import { Failure, Position } from '../../highwater/v1/common.ts';
+import { Failure, Position, TransactionRef } from '../../highwater/v1/common.ts';
 
 export interface FindCoordinatorRequest {
   readonly group: string;
@@ -420,6 +420,8 @@ export interface CommitOffsetsRequest {
   /** For a member's commit: a number that increases with each commit and is shared by its retries. A
    * delayed commit that arrives after a higher number is rejected with STALE_GENERATION. */
   readonly sequence?: number | undefined;
+  /** Makes the offsets part of this transaction. They take effect only if it commits. */
+  readonly transaction?: TransactionRef | undefined;
 }
 
 export const CommitOffsetsRequest = {
@@ -430,6 +432,7 @@ export const CommitOffsetsRequest = {
     for (const item of message.offsets) OffsetCommit.write(item, writer.uint32(34).fork()).ldelim();
     if (message.requestId !== undefined) writer.uint32(42).string(message.requestId);
     if (message.sequence !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.sequence);
+    if (message.transaction !== undefined) TransactionRef.write(message.transaction, writer.uint32(58).fork()).ldelim();
     return writer;
   },
   encode(message: CommitOffsetsRequest): readonly Uint8Array[] {
@@ -442,6 +445,7 @@ export const CommitOffsetsRequest = {
     const offsets_: OffsetCommit[] = [];
     let requestId_: string | undefined = undefined;
     let sequence_: number | undefined = undefined;
+    let transaction_: TransactionRef | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -451,11 +455,12 @@ export const CommitOffsetsRequest = {
         case 34: checkListLimit(offsets_.length, 'offsets', 100000); offsets_.push(OffsetCommit.read(reader, beginNested(reader))); break;
         case 42: requestId_ = countValue(reader.string()); break;
         case 48: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
+        case 58: transaction_ = TransactionRef.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_ };
+    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_, transaction: transaction_ };
   },
   decode(bytes: Uint8Array): CommitOffsetsRequest {
     return decodeMessage('CommitOffsetsRequest', bytes, (reader) => CommitOffsetsRequest.read(reader, reader.len));
@@ -1046,7 +1051,8 @@ export const groupService = {
   join: { kind: 'stream', path: '/highwater.v1.GroupService/Join', request: MemberMessage, response: CoordinatorMessage } satisfies StreamMethod<MemberMessage, CoordinatorMessage>,
   /** Commits offsets. Check the result of each partition. */
   commitOffsets: { kind: 'unary', path: '/highwater.v1.GroupService/CommitOffsets', request: CommitOffsetsRequest, response: CommitOffsetsResponse } satisfies UnaryMethod<CommitOffsetsRequest, CommitOffsetsResponse>,
-  /** Returns committed offsets. */
+  /** Returns committed offsets. Fails with the retriable UNSTABLE_OFFSETS while a transaction that
+   * commits one of them is unfinished. */
   fetchOffsets: { kind: 'unary', path: '/highwater.v1.GroupService/FetchOffsets', request: FetchOffsetsRequest, response: FetchOffsetsResponse } satisfies UnaryMethod<FetchOffsetsRequest, FetchOffsetsResponse>,
   /** Lists the groups that this broker coordinates. Query every broker for a complete list. */
   listGroups: { kind: 'unary', path: '/highwater.v1.GroupService/ListGroups', request: ListGroupsRequest, response: ListGroupsResponse } satisfies UnaryMethod<ListGroupsRequest, ListGroupsResponse>,

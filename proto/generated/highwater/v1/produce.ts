@@ -72,6 +72,8 @@ export interface PartitionWrite {
   readonly expectedOffset?: Offset | undefined;
   /** Rejects the write unless this is the current leader epoch. */
   readonly leaderEpoch?: LeaderEpoch | undefined;
+  /** Required for a batch with the transactional attribute. See TransactionService. */
+  readonly transactionalId?: string | undefined;
 }
 
 export const PartitionWrite = {
@@ -83,6 +85,7 @@ export const PartitionWrite = {
     for (const item of message.records) PlainRecord.write(item, writer.uint32(42).fork()).ldelim();
     if (message.expectedOffset !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.expectedOffset);
     if (message.leaderEpoch !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.leaderEpoch);
+    if (message.transactionalId !== undefined) writer.uint32(82).string(message.transactionalId);
     return writer;
   },
   encode(message: PartitionWrite): readonly Uint8Array[] {
@@ -96,6 +99,7 @@ export const PartitionWrite = {
     const records_: PlainRecord[] = [];
     let expectedOffset_: Offset | undefined = undefined;
     let leaderEpoch_: LeaderEpoch | undefined = undefined;
+    let transactionalId_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -106,11 +110,12 @@ export const PartitionWrite = {
         case 42: checkListLimit(records_.length, 'records'); records_.push(PlainRecord.read(reader, beginNested(reader))); break;
         case 48: expectedOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'expected_offset'), 'expected_offset'); break;
         case 56: leaderEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'leader_epoch'), 'leader_epoch'); break;
+        case 82: transactionalId_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, batchBytes: batchBytes_, records: records_, expectedOffset: expectedOffset_, leaderEpoch: leaderEpoch_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, batchBytes: batchBytes_, records: records_, expectedOffset: expectedOffset_, leaderEpoch: leaderEpoch_, transactionalId: transactionalId_ };
   },
   decode(bytes: Uint8Array): PartitionWrite {
     return decodeMessage('PartitionWrite', bytes, (reader) => PartitionWrite.read(reader, reader.len));

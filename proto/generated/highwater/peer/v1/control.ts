@@ -1273,3 +1273,75 @@ export const ActiveNotice = {
     return decodeMessage('ActiveNotice', bytes, (reader) => ActiveNotice.read(reader, reader.len));
   },
 };
+
+/** Records in the event journal that a leader has ended a hanging transaction. */
+export interface ReportHangingTransactionRequest {
+  readonly nodeId: NodeId;
+  /** The partition or group. */
+  readonly subject: string;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly isCommit: boolean;
+}
+
+export const ReportHangingTransactionRequest = {
+  write(message: ReportHangingTransactionRequest, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.subject.length > 0) writer.uint32(18).string(message.subject);
+    if (message.producerId !== 0) writeVarint64(writer.uint32(24), 'uint64', message.producerId);
+    if (message.producerEpoch !== 0) writer.uint32(32).uint32(message.producerEpoch);
+    if (message.isCommit) writer.uint32(40).bool(message.isCommit);
+    return writer;
+  },
+  encode(message: ReportHangingTransactionRequest): readonly Uint8Array[] {
+    return [ReportHangingTransactionRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportHangingTransactionRequest {
+    let nodeId_: NodeId = 0 as NodeId;
+    let subject_: string = '';
+    let producerId_: number = 0;
+    let producerEpoch_: number = 0;
+    let isCommit_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: subject_ = countValue(reader.string()); break;
+        case 24: producerId_ = readVarint64(reader, 'uint64', 'producer_id'); break;
+        case 32: producerEpoch_ = reader.uint32(); break;
+        case 40: isCommit_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, subject: subject_, producerId: producerId_, producerEpoch: producerEpoch_, isCommit: isCommit_ };
+  },
+  decode(bytes: Uint8Array): ReportHangingTransactionRequest {
+    return decodeMessage('ReportHangingTransactionRequest', bytes, (reader) => ReportHangingTransactionRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReportHangingTransactionResponse {
+}
+
+export const ReportHangingTransactionResponse = {
+  write(message: ReportHangingTransactionResponse, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: ReportHangingTransactionResponse): readonly Uint8Array[] {
+    return [ReportHangingTransactionResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportHangingTransactionResponse {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): ReportHangingTransactionResponse {
+    return decodeMessage('ReportHangingTransactionResponse', bytes, (reader) => ReportHangingTransactionResponse.read(reader, reader.len));
+  },
+};

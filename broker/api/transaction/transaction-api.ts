@@ -1,0 +1,336 @@
+/** Transaction operations. They validate and authorize a request, then call the ID's shard. */
+
+import { topicNamed } from '../../../proto/metadata/image.ts';
+import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import { producerId } from '../../../proto/model/ids.ts';
+import { producerEpoch } from '../../../proto/model/offset.ts';
+import { isTransactional } from '../../../proto/records/control-batch.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import { compilePattern } from '../../coordinator/group/subscriptions.ts';
+import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
+import {
+  isUnfinished,
+  type Participant,
+  type ProducerIdentity,
+  type TransactionListing,
+  type TransactionRef,
+  type TransactionState,
+  toListing,
+} from '../../coordinator/transaction/core/transaction-state.ts';
+import type { EndRequest, InitRequest } from '../../coordinator/transaction/core/transitions.ts';
+import {
+  participantPartition,
+  partitionParticipant,
+} from '../../coordinator/transaction/participant-host.ts';
+import {
+  TransactionCoordinator,
+  type TransactionPage,
+  type TransactionPageRequest,
+} from '../../coordinator/transaction/transaction-coordinator.ts';
+import {
+  TransactionShard,
+  transactionalIdError,
+} from '../../coordinator/transaction/transaction-shard.ts';
+import type { Operation } from '../../security/authorizer.ts';
+import type { ProducerDescription } from '../../storage/core/producer-state.ts';
+import { type Admission, checkClientName } from '../admission.ts';
+import type { ControllerGateway } from '../controller-gateway.ts';
+import { lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
+import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
+import { createFailure, type Failure, type RequestContext } from '../request.ts';
+
+export interface TransactionApiOptions {
+  readonly admission: Admission;
+  readonly transactions: TransactionCoordinator;
+  readonly coordinator: GroupCoordinator;
+  readonly metadata: MetadataSource;
+  readonly controller: ControllerGateway;
+  readonly clock: Clock;
+}
+
+/** A request of a TV1 producer, whose connection is all that orders its transactions. */
+export interface OnConnection {
+  /** When the connection was accepted, on the scale of `clock.now()`. */
+  readonly connectedMs: number;
+}
+
+export interface TransactionDetails extends TransactionListing {
+  readonly partitions: readonly Pick<PartitionRef, 'topic' | 'partition'>[];
+  readonly groups: readonly string[];
+}
+
+export interface TransactionFilter {
+  /** A regular expression that must match the whole ID. */
+  readonly pattern?: string | undefined;
+  /** Selects only transactions that have been unfinished for longer than this. */
+  readonly minDurationMs?: number | undefined;
+}
+
+/** A costly pattern over many IDs must not block the event loop. */
+const listSliceMs = 5;
+
+export class TransactionApi {
+  readonly #options: TransactionApiOptions;
+
+  constructor(options: TransactionApiOptions) {
+    this.#options = options;
+  }
+
+  async findCoordinator(
+    context: RequestContext,
+    transactionalId: string,
+  ): Promise<CoordinatorAddress> {
+    authorizeTransaction(this.#options, context, 'describe', transactionalId);
+    return this.#options.transactions.runtime.find(transactionalId);
+  }
+
+  /** Fences earlier producers of the ID, and aborts their open transaction. */
+  async init(
+    context: RequestContext,
+    transactionalId: string,
+    request: InitRequest,
+  ): Promise<ProducerIdentity> {
+    const shard = this.#shardFor(context, 'write', transactionalId);
+    const { maxTimeoutMs } = this.#options.transactions;
+    checkClientName('producer instance', request.instance, 0);
+    if (request.timeoutMs < 1 || request.timeoutMs > maxTimeoutMs)
+      throw transactionalIdError(
+        transactionalId,
+        'INVALID_TRANSACTION_TIMEOUT',
+        `the timeout is ${request.timeoutMs} ms; expected 1 to ${maxTimeoutMs} (the brokers' transaction-max-timeout-ms)`,
+      );
+    return shard.init(transactionalId, request);
+  }
+
+  /** Adds all partitions to a TV1 transaction or, if any has a failure in the result, none. */
+  async addPartitions(
+    context: RequestContext,
+    request: TransactionRef & OnConnection,
+    partitions: readonly PartitionRef[],
+  ): Promise<(Failure | undefined)[]> {
+    const shard = this.#shardFor(context, 'write', request.transactionalId);
+    const found = partitions.map((ref) => this.#toParticipant(context, ref));
+    if (found.every((each) => 'key' in each)) await this.#add(shard, request, found);
+    return found.map((each) => ('key' in each ? undefined : each));
+  }
+
+  /** Lets a TV1 transaction commit offsets of a group. */
+  async addGroup(
+    context: RequestContext,
+    request: TransactionRef & OnConnection,
+    group: string,
+  ): Promise<void> {
+    const shard = this.#shardFor(context, 'write', request.transactionalId);
+    checkClientName('group name', group, 1);
+    this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
+    // Creates `__groups` if needed, because a participant that is not in the metadata gets no marker.
+    await this.#options.coordinator.find(group);
+    await this.#add(shard, request, [{ kind: 'group', key: group }]);
+  }
+
+  /** Commits or aborts. After STALE_CONNECTION, the listener must close the connection. */
+  async end(
+    context: RequestContext,
+    request: TransactionRef & EndRequest & Partial<OnConnection>,
+  ): Promise<ProducerIdentity> {
+    const { transactionalId, bumpsEpoch, connectedMs } = request;
+    const shard = this.#shardFor(context, 'write', transactionalId);
+    if (!bumpsEpoch && connectedMs !== undefined)
+      shard.checkConnection(transactionalId, connectedMs);
+    return shard.end(transactionalId, request);
+  }
+
+  /** Aborts transaction `number` of the ID, as its timeout would. */
+  async abort(context: RequestContext, transactionalId: string, number: number): Promise<void> {
+    const shard = this.#shardFor(context, 'write', transactionalId);
+    await this.#options.admission.audited(
+      context,
+      'abortTransaction',
+      { transactionalId, number },
+      () => shard.abort(transactionalId, number),
+    );
+  }
+
+  /** Omits the topics and groups that the principal may not describe. */
+  async describe(context: RequestContext, transactionalId: string): Promise<TransactionDetails> {
+    const { admission, metadata } = this.#options;
+    const state = await this.#shardFor(context, 'describe', transactionalId).read((states) =>
+      states.get(transactionalId),
+    );
+    if (state === undefined)
+      throw transactionalIdError(
+        transactionalId,
+        'UNKNOWN_TRANSACTIONAL_ID',
+        'it was never used, or has expired',
+      );
+    const keysOf = (kind: Participant['kind']) =>
+      state.participants.filter((each) => each.kind === kind).map(({ key }) => key);
+    const partitions = keysOf('partition')
+      .map(participantPartition)
+      .flatMap(({ topicId, partition }) => {
+        const topic = metadata.image.topics.get(topicId)?.name;
+        return topic !== undefined &&
+          admission.allows(context, 'describe', { kind: 'topic', name: topic })
+          ? { topic, partition }
+          : [];
+      });
+    const groups = keysOf('group').filter((name) =>
+      admission.allows(context, 'describe', { kind: 'group', name }),
+    );
+    return { ...toListing(transactionalId, state), partitions, groups };
+  }
+
+  /** Lists the IDs of one shard that the principal may describe, wherever it is coordinated. */
+  async list(
+    context: RequestContext,
+    { partition, after }: TransactionPageRequest,
+  ): Promise<TransactionPage> {
+    // The topic is created on first use, which may have been a moment ago.
+    if (topicNamed(this.#options.metadata.image, transactionsTopic) === undefined)
+      await waitForLatestMetadata(this.#options, context);
+    const page = await this.#options.transactions.list({ partition, after });
+    const transactions = page.transactions.filter(({ transactionalId }) =>
+      this.#maySee(context, transactionalId),
+    );
+    const last = page.transactions.at(-1);
+    // The client continues after the last ID that it has seen, so an empty page must be the last.
+    if (transactions.length > 0 || !page.hasMore || last === undefined)
+      return { ...page, transactions };
+    return this.list(context, { partition, after: last.transactionalId });
+  }
+
+  /** Lists the IDs that this broker coordinates and the principal may describe. */
+  async listLocal(
+    context: RequestContext,
+    { pattern, minDurationMs }: TransactionFilter,
+  ): Promise<TransactionListing[]> {
+    const { transactions, clock } = this.#options;
+    const compiled = pattern === undefined ? undefined : compilePattern(pattern);
+    if (compiled?.kind === 'invalid')
+      throw new HighwaterError(
+        'INVALID_REGULAR_EXPRESSION',
+        `invalid transactional ID pattern: ${compiled.reason}`,
+      );
+    const isOldEnough = (state: TransactionState): boolean =>
+      minDurationMs === undefined ||
+      (isUnfinished(state) && clock.wall() - state.startedAtMs > minDurationMs);
+    const slice = new TimeSlice(clock, { maxMs: listSliceMs });
+    const listed: TransactionListing[] = [];
+    for (const shard of transactions.runtime.shards())
+      for (const [id, state] of await shard.read((states) => [...states])) {
+        if (isOldEnough(state) && this.#maySee(context, id) && compiled?.matches(id) !== false)
+          listed.push(toListing(id, state));
+        if (slice.isExhausted) await slice.yield();
+        context.signal.throwIfAborted();
+      }
+    return listed;
+  }
+
+  /** Describes the producers that a partition's replica on this broker remembers. */
+  describeProducers(
+    context: RequestContext,
+    ref: PartitionRef,
+  ): readonly ProducerDescription[] | Failure {
+    const found = this.#options.admission.findPartition(context, 'read', ref);
+    if (found.kind === 'failed') return found.failure;
+    return (
+      found.replica.log.describeProducers() ??
+      createFailure('LEADER_NOT_AVAILABLE', {
+        message: 'the replica is still loading its producer state',
+      })
+    );
+  }
+
+  /** The `AppendCheck` that lets a transactional batch into a partition only within its transaction. */
+  checkAppend({
+    hosted,
+    write,
+    header,
+    acks,
+    principal,
+  }: AppendCandidate): ReturnType<AppendCheck> {
+    if (!isTransactional(header)) return undefined;
+    const { transactionalId, verifyOnly } = write;
+    if (transactionalId === undefined)
+      return createFailure('INVALID_RECORD', {
+        message: 'a transactional batch must be sent with its transactional ID',
+      });
+    authorizeTransaction(this.#options, { principal }, 'write', transactionalId);
+    if (acks !== 'all')
+      return createFailure('INVALID_REQUEST', {
+        message: `a transactional write has acks=${acks}; expected acks=all`,
+      });
+    const { guard } = this.#options.transactions;
+    const participant = partitionParticipant(hosted.replica);
+    const claim = {
+      transactionalId,
+      verifyOnly,
+      producerId: producerId(header.producerId),
+      producerEpoch: producerEpoch(header.producerEpoch),
+    };
+    return guard.admits(participant, claim)
+      ? undefined
+      : guard.verify(participant, claim).then(() => undefined);
+  }
+
+  #maySee(context: RequestContext, name: string): boolean {
+    return this.#options.admission.allows(context, 'describe', { kind: 'transactional-id', name });
+  }
+
+  async #add(
+    shard: TransactionShard,
+    request: TransactionRef & OnConnection,
+    participants: readonly Participant[],
+  ): Promise<void> {
+    const { revision } = this.#options.metadata.image;
+    shard.observeConnection(request.transactionalId, request.connectedMs);
+    await shard.enlist(request.transactionalId, {
+      ...request,
+      participants,
+      addsParticipant: true,
+      revision,
+    });
+  }
+
+  #toParticipant(context: RequestContext, ref: PartitionRef): Participant | Failure {
+    const { admission, metadata } = this.#options;
+    const denial = admission.denial(context, 'write', { kind: 'topic', name: ref.topic });
+    if (denial !== undefined) return denial;
+    // A marker would be a foreign record in a coordinator's log.
+    if (isSystemTopic(ref.topic))
+      return createFailure('INVALID_TOPIC', { message: `topic "${ref.topic}" is internal` });
+    const topic = lookUpTopic(metadata.image, ref);
+    if (topic === undefined) return createFailure('UNKNOWN_TOPIC');
+    if (!topic.partitions.has(ref.partition)) return createFailure('UNKNOWN_PARTITION');
+    return partitionParticipant({ topicId: topic.topicId, partition: ref.partition });
+  }
+
+  #shardFor(
+    context: RequestContext,
+    operation: Operation,
+    transactionalId: string,
+  ): TransactionShard {
+    authorizeTransaction(this.#options, context, operation, transactionalId);
+    return this.#options.transactions.runtime.shardFor(transactionalId);
+  }
+}
+
+/** Throws unless the ID is valid, the principal may use it and the cluster supports transactions. */
+export function authorizeTransaction(
+  { admission, metadata }: Pick<TransactionApiOptions, 'admission' | 'metadata'>,
+  context: Pick<RequestContext, 'principal'>,
+  operation: Operation,
+  transactionalId: string,
+): void {
+  checkClientName('transactional ID', transactionalId, 1);
+  admission.authorize(context, operation, { kind: 'transactional-id', name: transactionalId });
+  const { featureLevel } = metadata.image;
+  if (featureLevel === 0)
+    throw new HighwaterError('LEADER_NOT_AVAILABLE', 'this broker is still starting');
+  requireFeature(featureLevel, 'transactions');
+}

@@ -1,0 +1,131 @@
+/**
+ * The state of one transactional ID. Each change rewrites all of it as one record.
+ *
+ * ```text
+ * empty ──▶ open ──▶ committing ──▶ committed ──▶ open …
+ *             └────▶ aborting ────▶ aborted ────▶ open …
+ * ```
+ *
+ * Invariants:
+ * 1. A participant is recorded here before it accepts a write, so every write gets a marker.
+ * 2. The outcome is final once `committing` or `aborting` is committed. Markers are sent only then.
+ * 3. A transaction opens only after every participant has the marker of the previous one.
+ */
+import type { ProducerId } from '../../../../proto/model/ids.ts';
+import type { ProducerEpoch } from '../../../../proto/model/offset.ts';
+
+export type TransactionPhase =
+  | 'empty'
+  | 'open'
+  | 'committing'
+  | 'aborting'
+  | 'committed'
+  | 'aborted';
+
+export interface ProducerIdentity {
+  readonly producerId: ProducerId;
+  readonly producerEpoch: ProducerEpoch;
+}
+
+/** How a producer names its current transaction. */
+export interface TransactionRef extends ProducerIdentity {
+  readonly transactionalId: string;
+}
+
+export const participantKinds = ['partition', 'group'] as const;
+export type ParticipantKind = (typeof participantKinds)[number];
+
+/** Something that holds a transaction's writes until a marker commits or aborts them. */
+export interface Participant {
+  readonly kind: ParticipantKind;
+  /** `<topic ID>/<partition>`, or a group's name. The coordinator does not interpret it. */
+  readonly key: string;
+}
+
+export interface TransactionState {
+  readonly phase: TransactionPhase;
+  /** The identity for the producer's next request. */
+  readonly producer: ProducerIdentity;
+  /** The identity before the last epoch bump, while its owner may not have learned of the bump. */
+  readonly previous?: ProducerIdentity | undefined;
+  /** The identity that wrote the current or last transaction. */
+  readonly writer: ProducerIdentity;
+  /** The producer instance that owns the ID. Empty for Kafka clients. */
+  readonly instance: string;
+  readonly timeoutMs: number;
+  /** Counts transactions, to tell apart those that share an epoch. */
+  readonly number: number;
+  /** Empty once the transaction has finished. */
+  readonly participants: readonly Participant[];
+  /** A participant that is missing from the metadata at this revision or later was deleted. */
+  readonly revision: number;
+  /** Wall-clock times. */
+  readonly startedAtMs: number;
+  readonly updatedAtMs: number;
+}
+
+/** A record in `__transactions`. Without a state, it is a tombstone. */
+export interface TransactionRecord {
+  readonly transactionalId: string;
+  readonly state: TransactionState | undefined;
+}
+
+/** The transactional IDs of one `__transactions` partition. */
+export interface Transactions {
+  readonly byId: Map<string, TransactionState>;
+  /** Indexed by `writer`, because a partition's log has no transactional IDs. */
+  readonly byWriter: Map<ProducerId, TransactionState>;
+}
+
+export function replayTransaction(
+  { byId, byWriter }: Transactions,
+  { transactionalId, state }: TransactionRecord,
+): void {
+  const before = byId.get(transactionalId);
+  if (before !== undefined) byWriter.delete(before.writer.producerId);
+  if (state === undefined) {
+    byId.delete(transactionalId);
+    return;
+  }
+  byId.set(transactionalId, state);
+  byWriter.set(state.writer.producerId, state);
+}
+
+/** Whether the outcome is decided, but markers are outstanding. */
+export function isEnding({ phase }: TransactionState): boolean {
+  return phase === 'committing' || phase === 'aborting';
+}
+
+export function isUnfinished(state: TransactionState): boolean {
+  return state.phase === 'open' || isEnding(state);
+}
+
+export function isSameProducer(a: ProducerIdentity | undefined, b: ProducerIdentity): boolean {
+  return a?.producerId === b.producerId && a.producerEpoch === b.producerEpoch;
+}
+
+/** Identifies a participant in maps and messages. */
+export function participantName({ kind, key }: Participant): string {
+  return `${kind} ${key}`;
+}
+
+/** A transactional ID as operators see it. */
+export interface TransactionListing extends TransactionRef {
+  readonly phase: TransactionPhase;
+  readonly number: number;
+  readonly timeoutMs: number;
+  /** Undefined once the transaction has finished. */
+  readonly startedAtMs?: number | undefined;
+}
+
+export function toListing(transactionalId: string, state: TransactionState): TransactionListing {
+  const { producer, phase, number, timeoutMs } = state;
+  return {
+    transactionalId,
+    ...producer,
+    phase,
+    number,
+    timeoutMs,
+    startedAtMs: isUnfinished(state) ? state.startedAtMs : undefined,
+  };
+}

@@ -1,0 +1,44 @@
+/** Encodes the records of `__transactions`. The key is the transactional ID in UTF-8. */
+import {
+  type StoredParticipant,
+  StoredTransaction,
+} from '../../../proto/generated/highwater/transaction/v1/records.ts';
+import type { StoredRecord } from '../runtime/state-machine.ts';
+import {
+  type Participant,
+  participantKinds,
+  type TransactionRecord,
+} from './core/transaction-state.ts';
+
+const formatVersion = 1;
+
+export function encodeTransactionRecord({
+  transactionalId,
+  state,
+}: TransactionRecord): StoredRecord {
+  const value =
+    state && Buffer.concat(StoredTransaction.encode({ version: formatVersion, ...state }));
+  return { key: Buffer.from(transactionalId), value: value ?? null };
+}
+
+/** Returns undefined for a record that this version does not understand. */
+export function decodeTransactionRecord(
+  key: Buffer | null,
+  value: Buffer | null,
+): TransactionRecord | undefined {
+  if (key === null) return undefined;
+  const transactionalId = key.toString();
+  if (value === null) return { transactionalId, state: undefined };
+  const { version, phase, producer, writer, participants, ...rest } =
+    StoredTransaction.decode(value);
+  if (version !== formatVersion || phase === 'unspecified' || !participants.every(isParticipant))
+    return undefined;
+  return (
+    producer &&
+    writer && { transactionalId, state: { ...rest, phase, producer, writer, participants } }
+  );
+}
+
+export function isParticipant(stored: StoredParticipant | undefined): stored is Participant {
+  return participantKinds.some((kind) => kind === stored?.kind);
+}

@@ -1,0 +1,229 @@
+/**
+ * One broker's part in transactions: the coordinator runtime on `__transactions`, keyed by
+ * transactional ID, and the guard and resolver of the participants that the broker leads.
+ */
+
+import type {
+  ListTransactionsRequest,
+  ListTransactionsResponse,
+} from '../../../proto/generated/highwater/v1/transaction.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
+import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
+import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { ControllerClient } from '../../cluster/controller-client.ts';
+import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
+import {
+  type CoordinatorOptions,
+  CoordinatorRuntime,
+  coordinatorPartition,
+  internalTopic,
+} from '../runtime/coordinator-runtime.ts';
+import type { ShardOptions } from '../runtime/coordinator-shard.ts';
+import { isEnding, isUnfinished, type Participant, toListing } from './core/transaction-state.ts';
+import { HangingResolver } from './hanging-resolver.ts';
+import { participantOf, transactionCallTimeoutMs, transactionMethods } from './methods.ts';
+import { ParticipantGuard } from './participant-guard.ts';
+import type { ParticipantHosts } from './participant-host.ts';
+import {
+  type MarkerDelivery,
+  type TransactionCounters,
+  TransactionShard,
+} from './transaction-shard.ts';
+
+export interface TransactionCoordinatorOptions extends CoordinatorOptions {
+  readonly calls: BrokerCalls;
+  readonly hosts: ParticipantHosts;
+  readonly controller: Pick<ControllerClient, 'allocateProducerIds' | 'reportHangingTransaction'>;
+  /** The longest timeout that a producer may ask for. */
+  readonly maxTimeoutMs: number;
+  /** How long an idle transactional ID is remembered. */
+  readonly idRetentionMs: number;
+  /** The wall-clock time that expiry compares with, in milliseconds since the Unix epoch. */
+  readonly expiryTime: () => number;
+  /** Overrides for the simulator. The epoch must be at least 1. */
+  readonly maxEpoch?: number | undefined;
+  readonly hangingCheckMs?: number | undefined;
+}
+
+/** The transactions that this broker coordinates, for metrics. */
+export interface TransactionStats extends Readonly<TransactionCounters> {
+  readonly ids: number;
+  readonly open: number;
+  readonly ending: number;
+  readonly oldestMs: number;
+}
+
+export type TransactionPageRequest = ListTransactionsRequest;
+export type TransactionPage = ListTransactionsResponse;
+
+/** Keeps a page under 1 MB even with the longest IDs. */
+const pageSize = 3_000;
+/** Segments are small, because every transaction writes three records and a failover replays them. */
+const topic = internalTopic(transactionsTopic, 16, 4 * 1024 * 1024);
+const maxExpiryIntervalMs = 60_000;
+const defaultHangingCheckMs = 5_000;
+
+export class TransactionCoordinator {
+  readonly runtime: CoordinatorRuntime<TransactionShard>;
+  readonly guard: ParticipantGuard;
+  readonly maxTimeoutMs: number;
+  readonly #options: TransactionCoordinatorOptions;
+  readonly #producerIds: ProducerIdAllocator;
+  readonly #counters: TransactionCounters = { committed: 0, aborted: 0, timedOut: 0, hanging: 0 };
+  readonly #unwatchImage: () => void;
+  #resolver: HangingResolver | undefined;
+  #lastExpiryMs = 0;
+
+  constructor(options: TransactionCoordinatorOptions) {
+    this.#options = options;
+    this.maxTimeoutMs = options.maxTimeoutMs;
+    this.#producerIds = new ProducerIdAllocator(options.controller);
+    this.guard = new ParticipantGuard(options);
+    this.runtime = new CoordinatorRuntime(
+      { topic, createShard: (shard) => this.#createShard(shard), onTick: () => this.#expireIds() },
+      options,
+    );
+    this.#unwatchImage = options.watchImage(() => {
+      this.#resolver ??= this.#startResolver();
+    });
+    options.calls.handle(transactionMethods.verify, async (request) => {
+      const id = request.transactionalId;
+      return {
+        number: await this.runtime
+          .shardFor(id)
+          .enlist(id, { ...request, participants: [participantOf(request)] }),
+      };
+    });
+    options.calls.handle(transactionMethods.list, (request) => this.#listShard(request));
+    options.calls.handle(transactionMethods.inquire, async (request) =>
+      this.runtime.shardAt(request.coordinatorPartition).inquire(request, participantOf(request)),
+    );
+  }
+
+  /** Fetches a page of one shard's IDs from its coordinator. */
+  async list(request: TransactionPageRequest): Promise<TransactionPage> {
+    const { calls, image } = this.#options;
+    const { partition } = request;
+    const found = topicNamed(image(), transactionsTopic);
+    if (!found?.partitions.has(partition))
+      return { transactions: [], hasMore: false, partitionCount: found?.partitions.size ?? 0 };
+    return calls.toLeader({ topicId: found.topicId, partition }, transactionMethods.list, request, {
+      timeoutMs: transactionCallTimeoutMs,
+    });
+  }
+
+  stats(): TransactionStats {
+    const wallMs = this.#options.clock.wall();
+    const stats = { ...this.#counters, ids: 0, open: 0, ending: 0, oldestMs: 0 };
+    for (const shard of this.runtime.readyShards())
+      for (const state of shard.peekAll()) {
+        stats.ids++;
+        if (!isUnfinished(state)) continue;
+        stats[isEnding(state) ? 'ending' : 'open']++;
+        stats.oldestMs = Math.max(stats.oldestMs, wallMs - state.startedAtMs);
+      }
+    return stats;
+  }
+
+  close(): void {
+    this.#unwatchImage();
+    this.#resolver?.close();
+    this.runtime.close();
+  }
+
+  #createShard(options: ShardOptions): TransactionShard {
+    const { logger, maxEpoch = limits.maxProducerEpoch } = this.#options;
+    return new TransactionShard({
+      ...options,
+      logger,
+      maxEpoch,
+      counters: this.#counters,
+      allocateProducerId: () => this.#producerIds.next(),
+      sendMarker: (delivery, signal) => this.#sendMarker(delivery, options.log.epoch, signal),
+    });
+  }
+
+  async #sendMarker(
+    delivery: MarkerDelivery,
+    coordinatorEpoch: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { calls, hosts, image } = this.#options;
+    const { participant, transactionalId, revision } = delivery;
+    signal.throwIfAborted();
+    const ownTopic = topicNamed(image(), transactionsTopic);
+    const target = hosts[participant.kind].locate(participant.key);
+    const wasDeleted = target === undefined && image().revision >= revision;
+    if (wasDeleted) return;
+    if (target === undefined || ownTopic === undefined)
+      throw new HighwaterError(
+        'STALE_METADATA',
+        `this broker's metadata has not reached revision ${revision}`,
+      );
+    const request = {
+      ...delivery,
+      coordinatorEpoch,
+      coordinatorPartition: coordinatorPartition(transactionalId, ownTopic),
+    };
+    await calls.toLeader(target, transactionMethods.writeMarker, request, {
+      timeoutMs: transactionCallTimeoutMs,
+      signal,
+    });
+  }
+
+  async #listShard({ partition, after }: TransactionPageRequest): Promise<TransactionPage> {
+    const rest = await this.runtime
+      .shardAt(partition)
+      .read((states) => [...states].filter(([id]) => id > after));
+    const transactions = rest
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .slice(0, pageSize)
+      .map(([id, state]) => ({ ...toListing(id, state), partitions: [], groups: [] }));
+    return { transactions, hasMore: rest.length > pageSize, partitionCount: topic.partitions };
+  }
+
+  #expireIds(): void {
+    const { clock, idRetentionMs, expiryTime } = this.#options;
+    if (clock.now() - this.#lastExpiryMs < Math.min(maxExpiryIntervalMs, idRetentionMs / 4)) return;
+    this.#lastExpiryMs = clock.now();
+    for (const shard of this.runtime.readyShards()) shard.expireIds(expiryTime(), idRetentionMs);
+  }
+
+  /** A cluster that has never run a transaction needs no sweeps. */
+  #startResolver(): HangingResolver | undefined {
+    const { image, clock, hosts, hangingCheckMs = defaultHangingCheckMs } = this.#options;
+    if (topicNamed(image(), transactionsTopic) === undefined) return undefined;
+    return new HangingResolver({
+      clock,
+      hosts,
+      guard: this.guard,
+      intervalMs: hangingCheckMs,
+      coordinators: Array.from({ length: topic.partitions }, (_, index) => partitionNumber(index)),
+      onResolved: (participant, marker) => this.#reportHanging(participant, marker),
+    });
+  }
+
+  #reportHanging(
+    { kind, key }: Participant,
+    { producerId, producerEpoch, outcome }: TransactionMarker,
+  ): void {
+    const { hosts, logger, controller } = this.#options;
+    const report = {
+      subject: hosts[kind].describe(key),
+      producerId,
+      producerEpoch,
+      isCommit: outcome === 'commit',
+    };
+    this.#counters.hanging++;
+    logger.warn(
+      'transaction-resolved',
+      'Ended a hanging transaction, for which no coordinator would have sent a marker.',
+      report,
+    );
+    controller.reportHangingTransaction(report);
+  }
+}

@@ -1,0 +1,159 @@
+import {
+  type TransactionDescription,
+  transactionService,
+} from '../../proto/generated/highwater/v1/transaction.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
+import type { ClientContext } from '../client-context.ts';
+import type { CoordinatorClient } from '../connection/coordinator-client.ts';
+import { transactionCoordinatorClient } from '../producer/transaction-manager.ts';
+import { invalidRequest, validateOptions } from '../validation.ts';
+import type { CallLimits } from './admin-calls.ts';
+
+/** A transactional ID and its current or last transaction. */
+export interface TransactionSummary {
+  /** The ID that the producer was given, or a generated one. */
+  readonly transactionalId: string;
+  /**
+   * `empty` before the producer's first transaction. With `committing` and `aborting` the outcome is
+   * final, but has not reached every partition yet.
+   */
+  readonly state:
+    | 'empty'
+    | 'open'
+    | 'committing'
+    | 'aborting'
+    | 'committed'
+    | 'aborted'
+    | 'unknown';
+  /** The producer ID in the headers of its batches. */
+  readonly producerId: number;
+  /** The producer's current epoch. */
+  readonly producerEpoch: number;
+  /** How long a transaction may stay open, in milliseconds. */
+  readonly timeoutMs: number;
+  /** When the unfinished transaction began, in milliseconds since the Unix epoch. */
+  readonly startedAtMs: number | undefined;
+}
+
+/** A transaction with its participants, which are listed only until it has finished. */
+export interface TransactionInfo extends TransactionSummary {
+  /** The partitions that it writes to. */
+  readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
+  /** The groups whose offsets it commits. */
+  readonly groups: readonly string[];
+}
+
+const defaultTimeoutMs = 30_000;
+
+/** Transaction administration, available as `client.transactions`. */
+export class TransactionAdmin {
+  readonly #context: ClientContext;
+
+  /** @internal */
+  constructor(context: ClientContext) {
+    this.#context = context;
+  }
+
+  /** Lists the transactional IDs, sorted by name. The timeout applies to each request. */
+  async list(limits: CallLimits = {}): Promise<TransactionSummary[]> {
+    const first = await this.#listShard(0, limits);
+    const others = await Promise.all(
+      Array.from({ length: first.partitionCount - 1 }, (_, index) =>
+        this.#listShard(index + 1, limits),
+      ),
+    );
+    return [first, ...others]
+      .flatMap(({ found }) => found)
+      .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1));
+  }
+
+  /**
+   * Describes the current or last transaction of a transactional ID.
+   *
+   * @throws `UNKNOWN_TRANSACTIONAL_ID` if the ID was never used or has expired.
+   */
+  describe(transactionalId: string, limits: CallLimits = {}): Promise<TransactionInfo> {
+    return this.#withCoordinator(transactionalId, limits, async (coordinator, timeoutMs) => {
+      const found = await coordinator.call(
+        transactionService.describeTransaction,
+        { transactionalId },
+        timeoutMs,
+      );
+      return { ...toSummary(found), partitions: found.partitions, groups: found.groups };
+    });
+  }
+
+  /**
+   * Aborts the open transaction without waiting for its timeout. Its producer gets
+   * `TRANSACTION_ABORTED` and can begin another. Succeeds if the transaction is already aborted.
+   *
+   * @throws `INVALID_TRANSACTION_STATE` if the transaction has committed, or there was none.
+   */
+  abort(transactionalId: string, limits: CallLimits = {}): Promise<void> {
+    return this.#withCoordinator(transactionalId, limits, async (coordinator, timeoutMs) => {
+      const { number } = await coordinator.call(
+        transactionService.describeTransaction,
+        { transactionalId },
+        timeoutMs,
+      );
+      await coordinator.call(
+        transactionService.abortTransaction,
+        { transactionalId, number },
+        timeoutMs,
+      );
+    });
+  }
+
+  async #listShard(index: number, limits: CallLimits) {
+    const { calls } = this.#context;
+    const partition = partitionNumber(index);
+    const found: TransactionSummary[] = [];
+    for (;;) {
+      const after = found.at(-1)?.transactionalId ?? '';
+      const page = await calls.call(
+        transactionService.listTransactions,
+        { partition, after },
+        limits,
+      );
+      found.push(...page.transactions.map(toSummary));
+      if (!page.hasMore) return { found, partitionCount: page.partitionCount };
+    }
+  }
+
+  async #withCoordinator<Result>(
+    transactionalId: string,
+    limits: CallLimits,
+    run: (coordinator: CoordinatorClient, timeoutMs: number) => Promise<Result>,
+  ): Promise<Result> {
+    if (typeof transactionalId !== 'string')
+      throw invalidRequest('transactionalId: expected a string');
+    const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } = validateOptions(
+      limits,
+      'limits',
+    );
+    const coordinator = transactionCoordinatorClient(this.#context, transactionalId, signal);
+    try {
+      return await run(coordinator, timeoutMs);
+    } finally {
+      coordinator.close();
+    }
+  }
+}
+
+function toSummary({
+  transactionalId,
+  phase,
+  producerId,
+  producerEpoch,
+  timeoutMs,
+  startedAtMs,
+}: TransactionDescription): TransactionSummary {
+  return {
+    transactionalId,
+    state: phase === 'unspecified' ? 'unknown' : phase,
+    producerId,
+    producerEpoch,
+    timeoutMs,
+    startedAtMs,
+  };
+}

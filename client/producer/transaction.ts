@@ -1,0 +1,118 @@
+import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import type { RecordFor, Topic, TypedRecord } from '../typed/topic.ts';
+import { invalidRequest } from '../validation.ts';
+import type { SentBatch } from './batch-waiters.ts';
+import type { Receipt } from './receipt.ts';
+
+/** The producer pipeline that writes transactional batches. */
+export type TransactionWriter = Pick<Transaction, 'send' | 'sendBatch'>;
+
+/** Changes other than records that take effect with a transaction, such as a consumer's offsets. */
+export interface StagedChanges {
+  /** Sends the changes to the broker that holds them until the transaction ends. */
+  send(transaction: TransactionRef): Promise<void>;
+  onCommitted(): void;
+}
+
+/** A {@link Consumer}, as far as {@link Transaction.commitOffset} needs it. */
+export interface TransactionalConsumer {
+  /** The consumer's member ID. */
+  readonly member: string;
+  /** @internal */
+  stageOffset(transaction: Transaction, handled: ReadRecord | TypedRecord | ReadBatch): void;
+}
+
+/**
+ * A transaction in progress, passed to the callback of {@link Producer.transaction} or
+ * {@link Consumer.transform}.
+ *
+ * Sends need not be awaited, and batch better if they are not: the commit waits for all of them. If
+ * any operation fails, the transaction aborts, even if the callback catches the error.
+ */
+export class Transaction {
+  readonly #writer: TransactionWriter;
+  readonly #pending = new Set<Promise<unknown>>();
+  readonly #staged = new Set<StagedChanges>();
+  readonly #onFailure: (error: unknown) => void;
+  #isSealed = false;
+
+  /** @internal */
+  constructor(writer: TransactionWriter, onFailure: (error: unknown) => void) {
+    this.#writer = writer;
+    this.#onFailure = onFailure;
+  }
+
+  /** Sends one record. It resolves when the record is replicated, but readers see it only after the commit. */
+  send<T extends string | Topic = string>(record: RecordFor<T>): Promise<Receipt> {
+    return this.#isSealed
+      ? Promise.reject(endedError())
+      : this.#track(this.#writer.send<T>(record));
+  }
+
+  /** Sends many records with one promise. Do not modify them until it settles. */
+  sendBatch<Topics extends readonly (string | Topic)[] | [] = string[]>(
+    records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
+  ): Promise<SentBatch> {
+    return this.#isSealed
+      ? Promise.reject(endedError())
+      : this.#track(this.#writer.sendBatch<Topics>(records));
+  }
+
+  /**
+   * Commits a consumed record or batch, and everything before it in its partition, together with
+   * this transaction. If another member has taken over the partition, the transaction aborts with
+   * `STALE_GENERATION`. The consumer must not commit automatically.
+   *
+   * An abort does not rewind the consumer. {@link Consumer.transform} does that for you.
+   */
+  commitOffset(
+    consumer: TransactionalConsumer,
+    handled: ReadRecord | TypedRecord | ReadBatch,
+  ): void {
+    if (this.#isSealed) throw endedError();
+    try {
+      if (typeof consumer?.stageOffset !== 'function')
+        throw invalidRequest('commitOffset: expected a consumer as the first argument');
+      consumer.stageOffset(this, handled);
+    } catch (caught) {
+      this.#onFailure(caught);
+      throw caught;
+    }
+  }
+
+  /** @internal */
+  stage(changes: StagedChanges): void {
+    this.#staged.add(changes);
+  }
+
+  /**
+   * Refuses further operations, sends the staged changes if `ref` is given, and waits until
+   * everything has succeeded or failed. Returns the changes that were sent.
+   * @internal
+   */
+  async seal(ref: TransactionRef | undefined): Promise<readonly StagedChanges[]> {
+    this.#isSealed = true;
+    if (ref === undefined) this.#staged.clear();
+    else for (const changes of this.#staged) void this.#track(changes.send(ref));
+    await Promise.all(this.#pending);
+    return [...this.#staged];
+  }
+
+  #track<Result>(operation: Promise<Result>): Promise<Result> {
+    const settled: Promise<unknown> = operation.then(
+      () => this.#pending.delete(settled),
+      this.#onFailure,
+    );
+    this.#pending.add(settled);
+    return operation;
+  }
+}
+
+function endedError(): HighwaterError {
+  return new HighwaterError(
+    'INVALID_TRANSACTION_STATE',
+    'the transaction has ended; use it only until its callback returns',
+  );
+}
