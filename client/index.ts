@@ -4,6 +4,7 @@
  */
 
 export type { Acks } from '../proto/model/acks.ts';
+export type { Acl, AclOperation, ResourceType } from '../proto/model/acls.ts';
 export {
   type ErrorCode,
   type ErrorOutcome,
@@ -12,6 +13,8 @@ export {
 } from '../proto/model/errors.ts';
 export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
+export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
+export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
 export type { RecordCursor, RecordHeader } from '../proto/records/record-cursor.ts';
@@ -22,6 +25,7 @@ export type {
   RecordHeaders,
 } from '../proto/records/record-writer.ts';
 export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
+export type { AclAdmin, AclQuery, AclSpec, QuotaAdmin, UserAdmin } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
 export type { BlockedReplica, HeldLeadership } from './admin/blockers.ts';

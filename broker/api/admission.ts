@@ -80,7 +80,7 @@ export class Admission {
     this.#authorizer = options.access.authorizer;
     this.#metadata = options.metadata;
     this.#partitions = options.partitions;
-    options.metadata.watch(() => this.#authorizer.notifyWatchers());
+
     this.#clock = options.clock;
     this.#pendingWrites = new MemoryBudget(effective.maxPendingWrites);
     this.#pauseThreshold = effective.pendingWritesPauseThreshold;

@@ -96,6 +96,8 @@ export class BrokerRole {
     );
     const { links, membership } = this.#cluster;
     this.metadata = new MetadataCache(() => this.image, membership);
+    // The first listener, so that streams end before they can send anything from the new metadata.
+    this.metadata.watch(() => options.access.authorizer.notifyWatchers());
     this.#controllerChannel = new ControllerChannel({
       nodeId,
       links,

@@ -74,6 +74,56 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/group.ts')).groupDeleteCommand,
   },
   {
+    name: 'acl grant',
+    summary: 'Allow a user to perform operations on a resource.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).aclGrantCommand,
+  },
+  {
+    name: 'acl deny',
+    summary: 'Forbid operations, whatever other ACLs allow.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).aclDenyCommand,
+  },
+  {
+    name: 'acl revoke',
+    summary: 'Remove a grant or a denial.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).aclRevokeCommand,
+  },
+  {
+    name: 'acl list',
+    summary: 'List the ACLs.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).aclListCommand,
+  },
+  {
+    name: 'user set',
+    summary: 'Create a user or change its password, read from standard input.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).userSetCommand,
+  },
+  {
+    name: 'user list',
+    summary: 'List the users.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).userListCommand,
+  },
+  {
+    name: 'user delete',
+    summary: 'Delete a user.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).userDeleteCommand,
+  },
+  {
+    name: 'quota set',
+    summary: 'Limit the traffic or connections of a user.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).quotaSetCommand,
+  },
+  {
+    name: 'quota list',
+    summary: 'List the quotas.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).quotaListCommand,
+  },
+  {
+    name: 'quota delete',
+    summary: 'Remove all limits of a user.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).quotaDeleteCommand,
+  },
+  {
     name: 'cluster describe',
     summary: 'Show the brokers, the voters and the health of all partitions.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterDescribeCommand,

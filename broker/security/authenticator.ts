@@ -1,6 +1,6 @@
 /** Establishes who a client is. Every mechanism yields an `Identity`, which ACLs know by its name. */
 import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
-import { RuleSet } from './core/acl-index.ts';
+import type { Role } from './core/acl-index.ts';
 
 export interface Identity {
   /** ACLs and quotas refer to it as `User:NAME`. */
@@ -9,12 +9,6 @@ export interface Identity {
   readonly roles: readonly Role[];
   /** Bypasses all ACLs. It depends on the credentials, so having the same name is not enough. */
   readonly isSuperUser?: boolean;
-}
-
-export interface Role {
-  /** The role as written in the tokens file. */
-  readonly text: string;
-  readonly rules: RuleSet;
 }
 
 /** An authenticated client. */

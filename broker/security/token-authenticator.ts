@@ -6,10 +6,10 @@
  * accepted as a bearer token.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { rulesOfRole, validRoles } from '../../proto/metadata/roles.ts';
+import { validRoles } from '../../proto/metadata/roles.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Authenticator, type Identity, permissionsKey, type Role } from './authenticator.ts';
-import { RuleSet } from './core/acl-index.ts';
+import { type Authenticator, type Identity, permissionsKey } from './authenticator.ts';
+import { parseRole } from './core/acl-index.ts';
 
 const certificatePrefix = 'cert:';
 
@@ -83,11 +83,6 @@ function parseLine(line: string, lineNumber: number): TokenEntry[] {
     );
   }
   return [{ line: lineNumber, digest: sha256(token), principal: { name, roles } }];
-}
-
-function parseRole(text: string): Role | undefined {
-  const rules = rulesOfRole(text);
-  return rules && { text, rules: new RuleSet(rules) };
 }
 
 /** The last duplicate would win, and could grant more than the line that an operator reviews. */

@@ -1,4 +1,12 @@
 import type { ClientContext } from '../client-context.ts';
+import {
+  type AclAdmin,
+  createAclAdmin,
+  createQuotaAdmin,
+  createUserAdmin,
+  type QuotaAdmin,
+  type UserAdmin,
+} from './access-admin.ts';
 import type { CallLimits } from './admin-calls.ts';
 import {
   type AddVoterOptions,
@@ -51,6 +59,12 @@ import {
  * ```
  */
 export interface Admin {
+  /** Manages what each principal may do. */
+  readonly acls: AclAdmin;
+  /** Manages the users that sign in with a password. */
+  readonly users: UserAdmin;
+  /** Manages the rate and connection limits of principals. */
+  readonly quotas: QuotaAdmin;
   /**
    * Creates a topic and returns its ID.
    *
@@ -180,6 +194,9 @@ export function createAdmin(context: ClientContext): Admin {
   const topics = new TopicAdmin(calls, metadata);
   const cluster = new ClusterAdmin(calls, metadata);
   return {
+    acls: createAclAdmin(calls),
+    users: createUserAdmin(calls),
+    quotas: createQuotaAdmin(calls),
     createTopic: (spec, limits) => topics.create(spec, limits),
     deleteTopic: (name, limits) => topics.delete(name, limits),
     alterTopic: (name, config, limits) => topics.alter(name, config, limits),

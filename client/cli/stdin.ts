@@ -1,5 +1,6 @@
 /** Reads standard input as lines of bytes, with cancellation. */
 import { fstatSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { raceAbort } from '../waiting.ts';
@@ -33,6 +34,28 @@ export async function* readStdin({
 export async function readLine(context: CommandContext): Promise<string> {
   for await (const [line] of splitLines(readStdin(context))) return String(line).trim();
   return '';
+}
+
+/** Returns the first line of stdin. On a terminal, it prompts and does not echo what is typed. */
+export async function readSecret(context: CommandContext, prompt: string): Promise<string> {
+  if (context.isInteractive === true) context.output.note(prompt);
+  if ((context.stdin ?? process.stdin) !== process.stdin || !process.stdin.isTTY) {
+    for await (const [line] of splitLines(readStdin(context)))
+      return String(line).replace(/\r$/, '');
+    return '';
+  }
+  // Without an output stream, readline edits the line but shows nothing. Ctrl-C closes it.
+  const terminal = createInterface({
+    input: process.stdin,
+    terminal: true,
+    signal: context.signal,
+  });
+  try {
+    for await (const line of terminal) return line;
+    throw new HighwaterError('CANCELLED', 'nothing was entered');
+  } finally {
+    terminal.close();
+  }
 }
 
 export const yesOption: CommandOption = {

@@ -4,6 +4,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { hasToken, saveToken } from './api.ts';
 import { ConnectionBanner, SignIn } from './components/connection.tsx';
 import { Empty, Loading, Page, Pill } from './components/layout.tsx';
+import { AccessPage } from './pages/access.tsx';
 import { BrokerPage, BrokersPage } from './pages/brokers.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
 import { OverviewPage } from './pages/overview.tsx';
@@ -28,7 +29,8 @@ const sections = [
     icon: 'M8 3h6v5H8zM2 15h6v4H2zM14 15h6v4h-6zM11 8v3M5 15v-4h12v4',
   },
   { label: 'Brokers', kinds: ['brokers'], icon: 'M3 3h16v6H3zM3 13h16v6H3zM6 6h1M6 16h1' },
-  { label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
+  { label: 'Access', kinds: ['access'], icon: 'M11 2l7 3v6c0 4-3 7-7 9-4-2-7-5-7-9V5zM8 11l2 2 4-4' },
+{ label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
 ];
 
 function RoutedPage() {
@@ -56,7 +58,9 @@ function RoutedPage() {
       return name === '' ? <GroupsPage /> : <GroupPage group={name} />;
     case 'brokers':
       return name === '' ? <BrokersPage /> : <BrokerPage id={Number(name)} />;
-    case 'timeline':
+    case 'access':
+return <AccessPage />;
+case 'timeline':
       return <TimelinePage />;
     default:
       return (

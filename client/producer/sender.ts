@@ -158,7 +158,10 @@ export class Sender {
     if (topic === undefined)
       return this.#drop(
         partition,
-        new HighwaterError('UNKNOWN_TOPIC', `topic "${name}" was deleted`),
+        new HighwaterError(
+          'UNKNOWN_TOPIC',
+          `topic "${name}" was deleted, or access to it was revoked`,
+        ),
       );
     if (partition.partition >= topic.partitions.length) {
       const message = `partition ${name}/${partition.partition} no longer exists after recovery from a lost controller quorum`;

@@ -175,9 +175,13 @@ async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<Leade
     if (result.failure === undefined) return result;
     last = result.failure;
     if (!context.metadata.view.topicsById.has(topic.topicId))
-      throw new HighwaterError('UNKNOWN_TOPIC', `topic "${topic.name}" was deleted`, {
-        cause: toError(last),
-      });
+      throw new HighwaterError(
+        'UNKNOWN_TOPIC',
+        `topic "${topic.name}" was deleted, or access to it was revoked`,
+        {
+          cause: toError(last),
+        },
+      );
     // "Unknown" is retried, because the broker's metadata may differ from the client's.
     if (!isRetriable(last) && !isUnknownTopicOrPartition(last)) throw toError(last);
     context.metadata.requestUpdate();

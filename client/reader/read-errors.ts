@@ -45,7 +45,10 @@ export function findRemovalError(
 ): HighwaterError | undefined {
   const known = view.topicsById.get(topic.topicId);
   if (known === undefined)
-    return new HighwaterError('UNKNOWN_TOPIC', `topic "${topic.name}" was deleted`);
+    return new HighwaterError(
+      'UNKNOWN_TOPIC',
+      `topic "${topic.name}" was deleted, or access to it was revoked`,
+    );
   // If the cursor's own view lacks the partition too, it was just added rather than dropped.
   if (partition >= known.partitions.length && partition < topic.partitions.length)
     return new HighwaterError(

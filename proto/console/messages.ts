@@ -6,6 +6,8 @@
  * - Within a stream, a topic's `handle` is stable and never reused.
  * - A row replaces the previous row for the same topic, partition or replica.
  */
+import type { Acl } from '../model/acls.ts';
+import type { Quota } from '../model/quotas.ts';
 
 /** The first message of each stream. */
 export interface HelloMessage {
@@ -277,3 +279,20 @@ export interface WrittenView {
   readonly partition: number;
   readonly offset: string;
 }
+
+/** Response of /api/acls. */
+export interface AclsResponse {
+  readonly acls: readonly AclView[];
+  readonly areEnforced: boolean;
+  /** The operations that apply to each type of resource. */
+  readonly operations: Readonly<Record<string, readonly string[]>>;
+}
+
+export type AclView = Acl;
+/** An entry of /api/users. */
+export interface UserView {
+  readonly name: string;
+  readonly credentials: readonly { readonly mechanism: string }[];
+}
+/** An entry of /api/quotas. */
+export type QuotaView = Quota;

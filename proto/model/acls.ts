@@ -27,13 +27,24 @@ export const operationsByResourceType = {
   ],
   'transactional-id': ['write', 'describe'],
   lock: ['write', 'delete', 'describe'],
-} as const;
+} as const satisfies Record<ResourceType, readonly AclOperation[]>;
 
 /** A type of resource that ACLs protect. */
-export type ResourceType = keyof typeof operationsByResourceType;
+export type ResourceType = 'topic' | 'group' | 'cluster' | 'transactional-id' | 'lock';
 
 /** An operation that an ACL allows or denies. `all` stands for every other one. */
-export type AclOperation = (typeof operationsByResourceType)[ResourceType][number] | 'all';
+export type AclOperation =
+  | 'read'
+  | 'write'
+  | 'create'
+  | 'delete'
+  | 'alter'
+  | 'describe'
+  | 'describe-configs'
+  | 'alter-configs'
+  | 'cluster-action'
+  | 'idempotent-write'
+  | 'all';
 
 /** The name of the only resource of type `cluster`. Kafka's tools expect this spelling. */
 export const clusterResourceName = 'kafka-cluster';
@@ -96,6 +107,11 @@ export function parseAcl(acl: UncheckedAcl): Acl | string {
   return (
     validatePrincipal(principal) ?? validateName('resource name', resourceName) ?? (acl as Acl)
   );
+}
+
+/** Accepts what a person types: a principal, or just the name of a user. */
+export function asPrincipal(text: string): string {
+  return text.startsWith(principalPrefix) ? text : principalPrefix + text;
 }
 
 /** Returns a message unless the text has the form `User:NAME`. */

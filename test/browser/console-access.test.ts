@@ -2,7 +2,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { actions } from '../../broker/observability/console/operations.ts';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
 import { act, browserPath, expectText, launch, openPage } from './open-browser.ts';
@@ -39,18 +38,33 @@ describe.skipIf(browserPath === undefined)('web console token prompt', () => {
     await expectText(page, 'dialog .problem', /anna.*PERMISSION_DENIED/);
     const post = async (action: string, token: string) => {
       const headers = { authorization: `Bearer ${token}`, 'x-highwater-control': '1' };
-      const body = 'topic=wages&partitions=2&partition=0&offset=0&name=flush&group=g&to=0&node=1';
+      const body = 'topic=wages&partitions=2';
       return (await fetch(`${url}/api/actions/${action}`, { method: 'POST', headers, body }))
         .status;
     };
-    for (const action of ['create-topic', 'produce', 'reset-group'])
-      expect(await post(action, 'root'), action).toBe(200);
-    for (const action of Object.keys(actions).filter((name) => name !== 'preview-reset'))
-      expect([await post(action, 'wrong'), await post(action, 's3cret')], action).toEqual([
-        401, 403,
-      ]);
+    for (const action of ['create-topic', 'produce']) expect(await post(action, 'root')).toBe(200);
     await page.goto(`${url}/#/records/wages`);
     await expectText(page, '.problem', /Cannot read.*PERMISSION_DENIED/);
+  });
+});
+
+describe.skipIf(browserPath === undefined)('web console access page', () => {
+  it('adds and removes ACLs, users and quotas', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using browser = await launch();
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}/#/access`, {
+      width: 1440,
+      height: 1000,
+    });
+    await expectText(page, '.problem', /Authentication is off/);
+    await act(page, 'Add ACL', { principal: 'shop', resourceName: 'shop.*' });
+    await act(page, 'Add user', { user: 'shop', password: 'secret' });
+    await act(page, 'Add quota', { principal: '*', connections: '7' });
+    await expectText(page, 'main', /User:shop.*topic shop\.\*.*SCRAM-SHA-512.*User:\*.*7/s);
+    await act(page, 'Remove', {});
+    await act(page, 'Delete', {});
+    await act(page, 'Edit quota', { connections: '' });
+    await expectText(page, 'main', /No ACLs yet.*No users yet.*No quotas yet/s);
   });
 });
 

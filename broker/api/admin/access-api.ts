@@ -26,31 +26,40 @@ export class AccessApi {
     this.#options = options;
   }
 
+  /** False if this broker does not require authentication, so that ACLs have no effect. */
+  get isEnforced(): boolean {
+    return this.#options.access.isEnforced;
+  }
+
   /** ACLs contain names, so only a client that may change them sees those of resources hidden from it. */
   async listAcls(
     context: RequestContext,
     filter: AclFilter,
   ): Promise<{ acls: Acl[]; isEnforced: boolean }> {
-    const { admission, access } = this.#options;
+    const { admission } = this.#options;
     const { acls } = await this.#latestImage(context, 'describe');
     const seesAll = admission.allows(context, 'alter', { kind: 'cluster' });
     const isVisible = ({ resourceType: kind, resourceName: name }: Acl): boolean =>
       seesAll || kind === 'cluster' || admission.allows(context, 'describe', { kind, name });
     return {
       acls: sortedValues(acls).filter((acl) => matchesFilter(acl, filter) && isVisible(acl)),
-      isEnforced: access.isEnforced,
+      isEnforced: this.isEnforced,
     };
   }
 
   /** Deletes the ACLs that match any filter in one change. Returns each under the first filter that it matches. */
-  async deleteAcls(context: RequestContext, filters: readonly AclFilter[]): Promise<Acl[][]> {
+  async deleteAcls(
+    context: RequestContext,
+    filters: readonly ((acl: Acl) => boolean)[],
+  ): Promise<Acl[][]> {
     const remaining = new Set(sortedValues((await this.#latestImage(context, 'alter')).acls));
     const matches: Acl[][] = [];
     for (const filter of filters) {
-      const matched = [...remaining].filter((acl) => matchesFilter(acl, filter));
+      const matched = [...remaining].filter(filter);
       for (const acl of matched) remaining.delete(acl);
       matches.push(matched);
       await yieldToEventLoop(context);
+      context.signal.throwIfAborted();
     }
     await this.#options.admin.change(context, 'alterAcls', {
       requestId: '',

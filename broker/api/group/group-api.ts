@@ -39,6 +39,7 @@ import {
   type ClientStream,
   createFailure,
   type Failure,
+  failureToError,
   type RequestContext,
   remoteHostOf,
   type StreamSession,
@@ -48,10 +49,16 @@ import {
   type GroupRoster,
   type GroupSummary,
   groupRoster,
+  restrictRoster,
   summarizeGroup,
 } from './group-description.ts';
 import { measureGroupLag, type PartitionLag, snapshotPositions } from './group-lag.ts';
-import { type MemberRequest, type MemberResponse, MemberStream } from './member-stream.ts';
+import {
+  type MemberRequest,
+  type MemberResponse,
+  MemberStream,
+  subscriberOf,
+} from './member-stream.ts';
 import { resolveTopicId, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
 
 export interface GroupApiOptions {
@@ -142,11 +149,16 @@ export class GroupApi {
     context: RequestContext,
     stream: ClientStream<MemberResponse>,
   ): StreamSession<MemberRequest> {
-    const authorize = (group: string): void => this.#authorize(context, 'read', group);
+    const authorize = (group: string, topics: readonly string[]): void => {
+      this.#authorize(context, 'read', group);
+      for (const name of topics)
+        this.#options.admission.authorize(context, 'read', { kind: 'topic', name });
+    };
     return new MemberStream(stream, {
       ...this.#options,
       authorize,
       remoteHost: remoteHostOf(context),
+      subscriber: subscriberOf(context),
     });
   }
 
@@ -175,7 +187,7 @@ export class GroupApi {
       // The last check and the write are in one tick, so no marker can come between them.
       while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
     }
-    const results = await this.#commit(request);
+    const results = await this.#commit(context, request);
     if (results.every(({ failure }) => failure === undefined)) this.#completed.add(request);
     return results;
   }
@@ -195,6 +207,10 @@ export class GroupApi {
     )
       await waitForLatestMetadata(this.#options, context);
     const { image } = this.#options.metadata;
+    for (const ref of request.partitions ?? []) {
+      const denial = this.#options.admission.topicDenial(context, 'describe', ref);
+      if (denial !== undefined) throw failureToError(denial);
+    }
     const requested = request.partitions && toPartitionKeys(image, request.partitions);
     return this.#options.coordinator.shardFor(group).read(group, (state = emptyGroup(group)) => {
       const { generation } = state;
@@ -208,6 +224,7 @@ export class GroupApi {
       ].flatMap<GroupOffset>((key) => {
         const { topicId, partition } = parsePartitionKey(key);
         const topic = image.topics.get(topicId)?.name ?? '';
+        if (!this.#options.admission.maySeeTopic(context, topic)) return [];
         if (unstable.has(key)) return { topicId, topic, partition, note: '', isUnstable: true };
         const committed = state.offsets.get(key);
         if (committed === undefined) return [];
@@ -217,15 +234,17 @@ export class GroupApi {
     });
   }
 
-  /** Lists the groups that this broker coordinates. */
+  /** Lists the groups that this broker coordinates and the client may describe. */
   async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
     const { admission, coordinator } = this.#options;
-    admission.authorize(context, 'describe', { kind: 'cluster' });
     const leftOut = coordinator.ledElsewhere();
     const lists = await Promise.all(
       coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
     );
-    return { ...groupPage(lists.flat(), page), leftOut };
+    const visible = lists
+      .flat()
+      .filter(({ group }) => admission.allows(context, 'describe', { kind: 'group', name: group }));
+    return { ...groupPage(visible, page), leftOut };
   }
 
   /** Like `describe`, without the cost of measuring lag. */
@@ -238,7 +257,7 @@ export class GroupApi {
       (state) => state && groupRoster(shard, state, metadata.image),
     );
     if (roster === undefined) throw unknownGroup(group);
-    return roster;
+    return restrictRoster(roster, (topic) => this.#options.admission.maySeeTopic(context, topic));
   }
 
   async describe(context: RequestContext, group: string): Promise<GroupDescription> {
@@ -258,18 +277,24 @@ export class GroupApi {
       );
       if (snapshot === undefined) throw unknownGroup(group);
       const { positions, ...description } = snapshot;
+      const isVisible = (topic: string): boolean =>
+        this.#options.admission.maySeeTopic(context, topic);
+      const lags = await measureGroupLag(positions, metadata.image, partitions, deadline);
       return {
-        ...description,
-        lags: await measureGroupLag(positions, metadata.image, partitions, deadline),
+        ...restrictRoster(description, isVisible),
+        lags: lags.filter(({ topic }) => isVisible(topic)),
       };
     });
   }
 
   async delete(context: RequestContext, request: GroupChange): Promise<void> {
+    const { admission, coordinator } = this.#options;
     const { group } = request;
     this.#authorize(context, 'delete', group);
     if (this.#completed.has(request)) return;
-    const existed = await this.#options.coordinator.shardFor(group).delete(group);
+    const existed = await admission.audited(context, 'deleteGroup', request, () =>
+      coordinator.shardFor(group).delete(group),
+    );
     this.#completed.add(request);
     if (!existed) throw unknownGroup(group);
   }
@@ -289,7 +314,12 @@ export class GroupApi {
     const keys = partitions
       .filter((_, index) => failures[index] === undefined)
       .map((ref) => partitionKey(resolveTopicId(metadata.image, ref) ?? noTopicId, ref.partition));
-    const errors = await coordinator.shardFor(group).deleteOffsets(group, keys);
+    const errors = await this.#options.admission.audited(
+      context,
+      'deleteOffsets',
+      { group, partitions },
+      () => coordinator.shardFor(group).deleteOffsets(group, keys),
+    );
     if (errors === undefined) throw unknownGroup(group);
     let next = 0;
     return failures.map((failure) => failure ?? toFailure(errors[next++]));
@@ -299,10 +329,10 @@ export class GroupApi {
   checkTopic(context: RequestContext, operation: Operation, ref: TopicRef): Failure | undefined {
     const { admission, metadata } = this.#options;
     const topic = metadata.image.topics.get(resolveTopicId(metadata.image, ref) ?? noTopicId);
-    const name = topic?.name ?? ref.topic;
-    const denial =
-      name === '' ? undefined : admission.denial(context, operation, { kind: 'topic', name });
-    return denial ?? (topic === undefined ? createFailure('UNKNOWN_TOPIC') : undefined);
+    return (
+      admission.topicDenial(context, operation, ref) ??
+      (topic === undefined ? createFailure('UNKNOWN_TOPIC') : undefined)
+    );
   }
 
   #authorize(context: RequestContext, operation: Operation, group: string): void {
@@ -310,13 +340,18 @@ export class GroupApi {
     this.#options.admission.authorize(context, operation, { kind: 'group', name: group });
   }
 
-  async #commit(request: CommitOffsetsRequest): Promise<CommitResult[]> {
+  async #commit(context: RequestContext, request: CommitOffsetsRequest): Promise<CommitResult[]> {
     const { coordinator, metadata, clock } = this.#options;
     const { group } = request;
     const committedAtMs = Math.max(0, clock.wall());
     const results: CommitResult[] = [];
     const offsets = request.offsets.flatMap((entry, index) => {
       const { partition, position, isRemoval } = entry;
+      const denial = this.#options.admission.topicDenial(context, 'read', entry);
+      if (denial !== undefined) {
+        results[index] = { topicId: entry.topicId, partition, failure: denial };
+        return [];
+      }
       const topicId = resolveTopicId(metadata.image, entry);
       const code =
         isCheckedByAssignment(request) && topicId !== undefined

@@ -2,7 +2,11 @@
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { protocolMetadata } from '../../coordinator/group/core/classic.ts';
-import { consumerProtocolType } from '../../coordinator/group/core/consumer-protocol.ts';
+import {
+  consumerProtocolType,
+  decodeAssignment,
+  decodeSubscription,
+} from '../../coordinator/group/core/consumer-protocol.ts';
 import {
   type ClassicHead,
   type GroupPhase,
@@ -95,4 +99,31 @@ export function groupRoster(
     });
   }
   return { ...summarizeGroup(state), generation, assignor, members };
+}
+
+/** Removes the topics that a client may not describe, and the opaque bytes that name one. */
+export function restrictRoster(
+  roster: GroupRoster,
+  isVisible: (topic: string) => boolean,
+): GroupRoster {
+  const restrict = (partitions: readonly AssignedPartitions[]) =>
+    partitions.filter(({ topic }) => isVisible(topic));
+  const namesHiddenTopic = ({ opaque }: MemberDescription): boolean => {
+    if (opaque === undefined || roster.protocolType !== consumerProtocolType) return false;
+    const assigned = decodeAssignment(opaque.assignment)?.map(({ topic }) => topic) ?? [];
+    return ![...assigned, ...(decodeSubscription(opaque.metadata) ?? [])].every(isVisible);
+  };
+  const members = roster.members.map((member) => ({
+    ...member,
+    subscription: {
+      topics: member.subscription.topics.filter(isVisible),
+      pattern: member.subscription.pattern,
+    },
+    assigned: restrict(member.assigned),
+    owned: restrict(member.owned),
+    ...(namesHiddenTopic(member) && {
+      opaque: { metadata: Buffer.alloc(0), assignment: Buffer.alloc(0) },
+    }),
+  }));
+  return { ...roster, members };
 }

@@ -6,13 +6,14 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Subscriber } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../coordinator/group/member-sessions.ts';
 import { checkClientName } from '../admission.ts';
 import type { MetadataSource } from '../metadata-source.ts';
-import type { ClientStream, StreamSession } from '../request.ts';
+import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
 import {
   type AssignedPartitions,
   groupKeysByTopic,
@@ -43,8 +44,9 @@ export type MemberResponse =
 export interface MemberStreamOptions extends Pick<MemberConnection, 'remoteHost'> {
   readonly coordinator: GroupCoordinator;
   readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
-  /** Throws unless the client may consume in this group. */
-  authorize(group: string): void;
+  /** Throws unless the client may consume the named topics in this group. */
+  authorize(group: string, topics: readonly string[]): void;
+  readonly subscriber?: Subscriber | undefined;
 }
 
 interface Membership {
@@ -128,16 +130,17 @@ export class MemberStream implements StreamSession<MemberRequest> {
   #join(group: string, request: JoinRequest): void {
     try {
       const { member, subscription } = request;
-      this.#options.authorize(group);
+      this.#options.authorize(group, subscription.topics);
       this.#checkSameMember(group, member);
       checkClientName('member ID', member, 0);
       checkClientName('instance ID', request.instance, 0);
       checkClientName('client host', request.clientHost, 0);
       const shard = this.#options.coordinator.shardFor(group);
       const topics = [...new Set(subscription.topics)].sort();
+      const subscriber = subscription.pattern === '' ? undefined : this.#options.subscriber;
       shard.join(
         group,
-        { ...request, subscription: { ...subscription, topics } },
+        { ...request, subscription: { ...subscription, topics, subscriber } },
         this.#connection,
       );
       this.#membership = { shard, group, member, pendingReport: undefined, isLeaving: false };
@@ -175,4 +178,10 @@ export class MemberStream implements StreamSession<MemberRequest> {
   #send(response: MemberResponse): void {
     this.#canSend = this.#stream.send(response);
   }
+}
+
+/** Undefined for a client that may see every topic, whatever the ACLs say. */
+export function subscriberOf({ principal }: RequestContext): Subscriber | undefined {
+  const { name, host, roles, isSuperUser } = principal;
+  return isSuperUser ? undefined : { name, host, roles: roles.map(({ text }) => text) };
 }

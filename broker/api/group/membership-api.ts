@@ -24,6 +24,7 @@ import {
 import { checkClientName } from '../admission.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { GroupApiOptions } from './group-api.ts';
+import { subscriberOf } from './member-stream.ts';
 import { groupKeysByTopic, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
 
 export interface MembershipApiOptions
@@ -38,7 +39,7 @@ export interface ClassicJoinRequest extends Omit<ClassicJoin, 'isNew' | 'remoteH
 }
 
 /** An empty member ID in the first heartbeat asks for a new one. */
-export interface PollRequest extends Omit<Poll, 'remoteHost' | 'owned'> {
+export interface PollRequest extends Omit<Poll, 'remoteHost' | 'owned' | 'subscriber'> {
   readonly owned: readonly TopicPartitions[] | undefined;
 }
 
@@ -129,6 +130,7 @@ export class MembershipApi {
       member,
       clientId: printableClientId(request.clientId),
       remoteHost: remoteHostOf(context),
+      subscriber: request.pattern ? subscriberOf(context) : undefined,
       topics: request.topics && [...new Set(request.topics)].sort(),
       owned: request.owned && toPartitionKeys(metadata.image, request.owned),
     });

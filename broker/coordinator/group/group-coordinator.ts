@@ -31,7 +31,8 @@ export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupC
       topic,
       createShard: (shardOptions) => new GroupShard({ ...shardOptions, image, logger, busyBytes }),
       onTopicsChanged(before) {
-        if (!havePartitionCountsChanged(before, image())) return;
+        // ACLs decide which topics a pattern matches.
+        if (before.acls === image().acls && !havePartitionCountsChanged(before, image())) return;
         for (const shard of runtime.readyShards()) shard.topicsChanged(before);
       },
       onTick() {

@@ -102,7 +102,7 @@ export function decodeGroupRecord(
         member: name,
         instance,
         clientHost,
-        subscription: { topics, pattern: topicPattern },
+        subscription: { topics, pattern: topicPattern, subscriber: body.value.subscriber },
         sessionTimeoutMs,
         held: new Map(
           body.value.held.flatMap(
@@ -221,6 +221,7 @@ function memberMessage(member: Member) {
     clientHost,
     topics: subscription.topics,
     topicPattern: subscription.pattern,
+    subscriber: subscription.subscriber,
     sessionTimeoutMs,
     held: Array.from(member.held, ([key, { given, revoked }]) => ({
       partition: parsePartitionKey(key),

@@ -12,6 +12,7 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
+import { AclIndex, parseRole } from '../../security/core/acl-index.ts';
 import type { AssignableTopic } from './core/assignors.ts';
 import { classicTopics } from './core/classic.ts';
 import { consumerProtocolType, decodeAssignment } from './core/consumer-protocol.ts';
@@ -39,10 +40,23 @@ const patternToken =
  */
 export function topicCatalog(image: MetadataImage): TopicCatalog {
   const resolved = new Map<string, readonly AssignableTopic[]>();
+  let acls: AclIndex | undefined;
+  const matchVisible = (subscription: Subscription): TopicImage[] => {
+    const matched = matchTopics(subscription, image.topics);
+    const { subscriber } = subscription;
+    if (subscriber === undefined) return matched;
+    acls ??= new AclIndex(image.acls.values());
+    const subject = {
+      ...subscriber,
+      roles: subscriber.roles.flatMap((text) => parseRole(text) ?? []),
+    };
+    return matched.filter(({ name }) => acls?.allows(subject, 'describe', 'topic', name));
+  };
   return {
     resolve(subscription) {
       const key = JSON.stringify(subscription);
-      const topics = resolved.get(key) ?? subscribedTopics(subscription, image);
+      const topics =
+        resolved.get(key) ?? subscribedTopics(subscription, matchVisible(subscription), image);
       resolved.set(key, topics);
       return topics;
     },
@@ -54,7 +68,8 @@ export function topicCatalog(image: MetadataImage): TopicCatalog {
 }
 
 /**
- * Returns a test for groups that subscribe to a topic created, deleted or resized between images.
+ * Returns a test for groups that subscribe to a topic created, deleted, resized, hidden or revealed
+ * between images.
  */
 export function affectedByTopicChange(
   before: MetadataImage,
@@ -107,10 +122,14 @@ function areSameTopics(a: readonly AssignableTopic[], b: readonly AssignableTopi
   );
 }
 
-function subscribedTopics(subscription: Subscription, image: MetadataImage): AssignableTopic[] {
+function subscribedTopics(
+  subscription: Subscription,
+  matched: readonly TopicImage[],
+  image: MetadataImage,
+): AssignableTopic[] {
   const named = subscription.topics.map((name) => topicNamed(image, name));
   const found = new Map<string, AssignableTopic>();
-  for (const topic of [...named, ...matchTopics(subscription, image.topics)]) {
+  for (const topic of [...named, ...matched]) {
     if (topic === undefined || topic.isInternal) continue;
     const { topicId, name } = topic;
     found.set(name, { topicId, name, partitions: topic.partitions.size });

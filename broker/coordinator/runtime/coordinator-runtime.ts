@@ -44,7 +44,7 @@ export interface CoordinatorOptions {
 export interface CoordinatorDefinition<Shard> {
   readonly topic: InternalTopic;
   createShard(options: ShardOptions): Shard;
-  /** Called after a topic or partition has changed, with the previous image. */
+  /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
   /** Called after all shards have ticked. */
   onTick?(): void;
@@ -241,7 +241,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   #onImage(): void {
     const before = this.#lastImage;
     const image = this.#options.image();
-    if (this.#isClosed || image.topics === before?.topics) return;
+    if (this.#isClosed || (image.topics === before?.topics && image.acls === before.acls)) return;
     this.#lastImage = image;
     // New replicas open asynchronously, so scan again once they have.
     void this.#options

@@ -1,7 +1,10 @@
 /** Kafka's numbers for ACL operations. */
+
+import type { AclOperation } from '../../../proto/model/acls.ts';
 import type { Operation } from '../../security/authorizer.ts';
 
-const operationCodes: Readonly<Record<Operation, number>> = {
+export const operationCodes: Readonly<Record<AclOperation, number>> = {
+  all: 2,
   read: 3,
   write: 4,
   create: 5,

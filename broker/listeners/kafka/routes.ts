@@ -1,8 +1,11 @@
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { registerAclAdmin } from './admin/acls.ts';
 import { registerClusterAdmin } from './admin/cluster.ts';
 import { registerConfigAdmin } from './admin/configs.ts';
+import { registerQuotaAdmin } from './admin/quotas.ts';
 import { registerReplicaAdmin } from './admin/replicas.ts';
 import { registerTopicAdmin } from './admin/topics.ts';
+import { registerUserAdmin } from './admin/users.ts';
 import { registerApiVersions } from './api-versions.ts';
 import { registerFetch } from './fetch.ts';
 import { registerFindCoordinator } from './find-coordinator.ts';
@@ -22,6 +25,9 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerTopicAdmin,
   registerConfigAdmin,
   registerReplicaAdmin,
+  registerAclAdmin,
+  registerUserAdmin,
+  registerQuotaAdmin,
   registerClusterAdmin,
   registerMetadata,
   registerProduce,

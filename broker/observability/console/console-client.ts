@@ -3,11 +3,21 @@
  * structurally and `broker/main` supplies one, so this layer does not depend on `client/`.
  */
 import type { GroupView, ReassignmentView, SettingView } from '../../../proto/console/messages.ts';
+import type { Acl } from '../../../proto/model/acls.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import type { Quota, QuotaLimits } from '../../../proto/model/quotas.ts';
+import type { UserInfo } from '../../../proto/model/users.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 export interface ConsoleClient {
   readonly admin: {
+    readonly acls: {
+      alter(changes: { add?: Acl[]; remove?: Acl[] }, options: ConsoleCallOptions): Promise<number>;
+      list(query: object, options: ConsoleCallOptions): Promise<readonly Acl[]>;
+      areEnforced(options: ConsoleCallOptions): Promise<boolean>;
+    };
+    readonly users: Registry<{ password: string }, UserInfo>;
+    readonly quotas: Registry<QuotaLimits, Quota>;
     describeCluster(options: ConsoleCallOptions): Promise<{ readonly partitions: number }>;
     describeTopic(name: string, options: ConsoleCallOptions): Promise<Configured>;
     describeBroker(node: number, options: ConsoleCallOptions): Promise<Configured>;
@@ -41,6 +51,12 @@ export interface ConsoleClient {
     close(): Promise<void>;
   };
   close(): Promise<void>;
+}
+
+interface Registry<Change, Entry> {
+  set(name: string, change: Change, options: ConsoleCallOptions): Promise<void>;
+  delete(name: string, options: ConsoleCallOptions): Promise<void>;
+  list(options: ConsoleCallOptions): Promise<readonly Entry[]>;
 }
 
 interface Configured {

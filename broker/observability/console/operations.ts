@@ -2,8 +2,17 @@
  * The web console's queries and actions. Each translates fields into calls on a client that carries
  * the user's token, so the brokers authorize and validate it like any other request.
  */
-import type { ResetStepView, WrittenView } from '../../../proto/console/messages.ts';
+import type { AclsResponse, ResetStepView, WrittenView } from '../../../proto/console/messages.ts';
+import {
+  type Acl,
+  asPrincipal,
+  clusterResourceName,
+  operationsByResourceType,
+  parseAcl,
+  parseNamePattern,
+} from '../../../proto/model/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { quotaLimitNames } from '../../../proto/model/quotas.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleRecord } from './console-client.ts';
 import { toGroupView } from './group-pages.ts';
 import {
@@ -26,6 +35,13 @@ export const queries: Readonly<Record<string, Operation>> = {
     (await admin.describeTopic(fields.required('topic'), limits)).settings,
   'broker-settings': async ({ admin }, fields, limits) =>
     (await admin.describeBroker(fields.integer('node'), limits)).settings,
+  acls: async ({ admin }, _fields, limits): Promise<AclsResponse> => ({
+    acls: await admin.acls.list({}, limits),
+    areEnforced: await admin.acls.areEnforced(limits),
+    operations: operationsByResourceType,
+  }),
+  users: ({ admin }, _fields, limits) => admin.users.list(limits),
+  quotas: ({ admin }, _fields, limits) => admin.quotas.list(limits),
   reassignments: ({ admin }, _fields, limits) => admin.reassignments(limits),
   group: async ({ groups }, fields, limits) =>
     toGroupView(await groups.describe(fields.required('group'), limits)),
@@ -63,6 +79,27 @@ export const actions: Readonly<Record<string, Operation>> = {
       ...optionalPartition(fields),
     }),
   'send-back': sendBack,
+  'add-acl': ({ admin }, fields, limits) => admin.acls.alter({ add: [readAcl(fields)] }, limits),
+  'remove-acl': ({ admin }, fields, limits) =>
+    admin.acls.alter({ remove: [readAcl(fields)] }, limits),
+  'set-user': async ({ admin }, fields, limits) => {
+    // Hashing the password uses this node's thread pool, so first check the right with an empty change.
+    await admin.acls.alter({}, limits);
+    await admin.users.set(
+      fields.required('user'),
+      { password: fields.required('password') },
+      limits,
+    );
+  },
+  'delete-user': ({ admin }, fields, limits) => admin.users.delete(fields.required('user'), limits),
+  'set-quota': ({ admin }, fields, limits) =>
+    admin.quotas.set(
+      asPrincipal(fields.required('principal')),
+      Object.fromEntries(
+        quotaLimitNames.map((name) => [name, fields.has(name) ? fields.integer(name) : 0]),
+      ),
+      limits,
+    ),
   'preview-reset': resetGroup(true),
   'reset-group': resetGroup(false),
   'delete-group': ({ groups }, fields, limits) => groups.delete(fields.required('group'), limits),
@@ -70,6 +107,25 @@ export const actions: Readonly<Record<string, Operation>> = {
   'undo-drain': ({ admin }, fields, limits) =>
     admin.drain(fields.integer('node'), { ...limits, undo: true }),
 };
+
+/** Without a `patternType`, a name that ends in `*` is a prefix. */
+function readAcl(fields: RequestFields): Acl {
+  const resourceType = fields.required('resourceType');
+  const resourceName =
+    resourceType === 'cluster' ? clusterResourceName : fields.required('resourceName');
+  const acl = parseAcl({
+    principal: asPrincipal(fields.required('principal')),
+    host: fields.text('host') || '*',
+    permission: fields.required('permission'),
+    operation: fields.required('operation'),
+    resourceType,
+    ...(fields.has('patternType')
+      ? { resourceName, patternType: fields.text('patternType') }
+      : parseNamePattern(resourceName)),
+  });
+  if (typeof acl === 'string') throw new HighwaterError('INVALID_REQUEST', acl);
+  return acl;
+}
 
 function optionalPartition(fields: RequestFields): { readonly partition?: number } {
   return fields.has('partition') ? { partition: fields.integer('partition') } : {};

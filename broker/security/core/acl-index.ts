@@ -1,4 +1,6 @@
 /** Evaluates ACLs with Kafka's semantics: nothing is allowed by default, and a denial always wins. */
+
+import { rulesOfRole } from '../../../proto/metadata/roles.ts';
 import {
   type Acl,
   type AclOperation,
@@ -7,6 +9,7 @@ import {
   principalPrefix,
   type ResourceType,
 } from '../../../proto/model/acls.ts';
+import { groupBy } from '../../../proto/model/group-by.ts';
 import { canonicalIpAddress } from '../../../proto/model/host-port.ts';
 
 const bits = {
@@ -92,7 +95,7 @@ class NameIndex {
 }
 
 /** Rules that apply to the same clients. Each resource type is indexed when it is first checked. */
-export class RuleSet {
+class RuleSet {
   readonly #rules: readonly AclRule[];
   readonly #indexes = new Map<ResourceType, NameIndex>();
 
@@ -114,11 +117,23 @@ export class RuleSet {
   }
 }
 
+export interface Role {
+  /** The role as written in the tokens file. */
+  readonly text: string;
+  readonly rules: RuleSet;
+}
+
+/** Returns undefined if the role is malformed. */
+export function parseRole(text: string): Role | undefined {
+  const rules = rulesOfRole(text);
+  return rules && { text, rules: new RuleSet(rules) };
+}
+
 /** The client whose request is checked. */
 interface Subject {
   readonly name: string;
   readonly host: string;
-  readonly roles: readonly { readonly rules: RuleSet }[];
+  readonly roles: readonly Role[];
 }
 
 /** No rule contains a control character, so a prefix followed by this stands for its typical name. */
@@ -188,15 +203,4 @@ function nameOf({ principal }: Acl): string {
 
 function hostOf({ host }: Acl): string {
   return canonicalIpAddress(host) ?? host;
-}
-
-function groupBy(acls: readonly Acl[], keyOf: (acl: Acl) => string): Map<string, Acl[]> {
-  const groups = new Map<string, Acl[]>();
-  for (const acl of acls) {
-    const key = keyOf(acl);
-    const group = groups.get(key) ?? [];
-    group.push(acl);
-    groups.set(key, group);
-  }
-  return groups;
 }

@@ -109,6 +109,15 @@ export interface Subscription {
   readonly topics: readonly string[];
   /** A regular expression for topic names. Empty if there is none. */
   readonly pattern: string;
+  /** If set, the pattern matches only topics that this client may describe. */
+  readonly subscriber?: Subscriber | undefined;
+}
+
+/** The part of a principal that ACLs depend on, in a form that survives a coordinator failover. */
+export interface Subscriber {
+  readonly name: string;
+  readonly host: string;
+  readonly roles: readonly string[];
 }
 
 export interface Ownership {

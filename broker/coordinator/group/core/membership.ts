@@ -287,6 +287,7 @@ function memberNameBytes({
   subscription,
 }: Member | JoinRequest): number {
   const names = [member, instance, clientHost, subscription.pattern, ...subscription.topics];
+  if (subscription.subscriber !== undefined) names.push(JSON.stringify(subscription.subscriber));
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
 
@@ -335,8 +336,9 @@ function isUnchanged(known: Member, request: JoinRequest): boolean {
 }
 
 function isSameSubscription(known: Member, request: JoinRequest): boolean {
-  const { topics, pattern } = known.subscription;
+  const { topics, pattern, subscriber } = known.subscription;
   const other = request.subscription;
+  if (JSON.stringify(subscriber) !== JSON.stringify(other.subscriber)) return false;
   if (pattern !== other.pattern || topics.length !== other.topics.length) return false;
   return topics.every((topic, index) => topic === other.topics[index]);
 }

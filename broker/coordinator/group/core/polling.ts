@@ -14,6 +14,7 @@ import {
   type Member,
   type PartitionKey,
   type PollingState,
+  type Subscriber,
 } from './group-state.ts';
 import {
   type Decided,
@@ -37,6 +38,8 @@ export interface Poll {
   readonly rebalanceTimeoutMs?: number | undefined;
   readonly topics?: readonly string[] | undefined;
   readonly pattern?: string | undefined;
+  /** Accompanies `pattern`. */
+  readonly subscriber?: Subscriber | undefined;
   readonly assignor?: string | undefined;
   readonly owned?: ReadonlySet<PartitionKey> | undefined;
 }
@@ -101,7 +104,7 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
   const known = group.members.get(poll.member);
   const previous = poll.epoch === pollEpochs.join ? undefined : known?.subscription;
   // A client unsubscribes as it shuts down, which must not cost a static member its partitions.
-  const { topics, pattern } = isAway && previous ? previous : poll;
+  const { topics, pattern, subscriber } = isAway && previous ? previous : poll;
   return {
     member: poll.member,
     instance: known?.instance ?? poll.instance,
@@ -109,6 +112,7 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
     subscription: {
       topics: topics ?? previous?.topics ?? [],
       pattern: pattern ?? previous?.pattern ?? '',
+      subscriber: pattern === undefined ? previous?.subscriber : subscriber,
     },
     sessionTimeoutMs,
     assignor: poll.assignor ?? '',

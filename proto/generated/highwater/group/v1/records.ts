@@ -226,6 +226,8 @@ export interface MemberState {
   readonly target: readonly PartitionKey[];
   /** Present if the member uses Kafka's consumer protocol (KIP-848). */
   readonly polling?: PollingState | undefined;
+  /** Present if ACLs limit the topics that the pattern matches. */
+  readonly subscriber?: SubscriberState | undefined;
 }
 
 export const MemberState = {
@@ -238,6 +240,7 @@ export const MemberState = {
     for (const item of message.held) HeldPartition.write(item, writer.uint32(58).fork()).ldelim();
     for (const item of message.target) PartitionKey.write(item, writer.uint32(66).fork()).ldelim();
     if (message.polling !== undefined) PollingState.write(message.polling, writer.uint32(74).fork()).ldelim();
+    if (message.subscriber !== undefined) SubscriberState.write(message.subscriber, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: MemberState): readonly Uint8Array[] {
@@ -252,6 +255,7 @@ export const MemberState = {
     const held_: HeldPartition[] = [];
     const target_: PartitionKey[] = [];
     let polling_: PollingState | undefined = undefined;
+    let subscriber_: SubscriberState | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -263,14 +267,52 @@ export const MemberState = {
         case 58: checkListLimit(held_.length, 'held', 100000); held_.push(HeldPartition.read(reader, beginNested(reader))); break;
         case 66: checkListLimit(target_.length, 'target', 100000); target_.push(PartitionKey.read(reader, beginNested(reader))); break;
         case 74: polling_ = PollingState.read(reader, beginNested(reader)); break;
+        case 82: subscriber_ = SubscriberState.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { instance: instance_, clientHost: clientHost_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_, polling: polling_ };
+    return { instance: instance_, clientHost: clientHost_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_, polling: polling_, subscriber: subscriber_ };
   },
   decode(bytes: Uint8Array): MemberState {
     return decodeMessage('MemberState', bytes, (reader) => MemberState.read(reader, reader.len));
+  },
+};
+
+export interface SubscriberState {
+  readonly name: string;
+  readonly host: string;
+  readonly roles: readonly string[];
+}
+
+export const SubscriberState = {
+  write(message: SubscriberState, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    if (message.host.length > 0) writer.uint32(18).string(message.host);
+    for (const item of message.roles) writer.uint32(26).string(item);
+    return writer;
+  },
+  encode(message: SubscriberState): readonly Uint8Array[] {
+    return [SubscriberState.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): SubscriberState {
+    let name_: string = '';
+    let host_: string = '';
+    const roles_: string[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        case 18: host_ = countValue(reader.string()); break;
+        case 26: checkListLimit(roles_.length, 'roles'); roles_.push(countLongName(countValue(reader.string()))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_, host: host_, roles: roles_ };
+  },
+  decode(bytes: Uint8Array): SubscriberState {
+    return decodeMessage('SubscriberState', bytes, (reader) => SubscriberState.read(reader, reader.len));
   },
 };
 

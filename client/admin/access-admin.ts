@@ -1,0 +1,262 @@
+/** Manages ACLs, users and quotas. */
+
+import { AlterUserRequest } from '../../proto/generated/highwater/v1/access.ts';
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { rulesOfRole, validRoles } from '../../proto/metadata/roles.ts';
+import {
+  type Acl,
+  type AclOperation,
+  type AclRule,
+  clusterResourceName,
+  operationsByResourceType,
+  parseNamePattern,
+  type ResourceType,
+} from '../../proto/model/acls.ts';
+import { type Quota, type QuotaLimits, quotaLimitNames } from '../../proto/model/quotas.ts';
+import { scramMechanisms, type UserInfo } from '../../proto/model/users.ts';
+import { credentialsForPassword } from '../../proto/security/scram-credentials.ts';
+import {
+  invalidRequest,
+  rejectUnknownOptions,
+  validateChoice,
+  validateList,
+  validateOptions,
+} from '../validation.ts';
+import { AdminCalls, type CallLimits } from './admin-calls.ts';
+
+/**
+ * Describes ACLs for one principal: either `operations` on exactly one resource, or a `role`. A name
+ * that ends in `*` is a prefix.
+ */
+export interface AclSpec {
+  /** `User:NAME`, or `User:*` for every authenticated client. */
+  readonly principal: string;
+  /** The operations, which must apply to the type of the resource. */
+  readonly operations?: readonly AclOperation[] | undefined;
+  /** A topic name or prefix. */
+  readonly topic?: string | undefined;
+  /** A consumer group name or prefix. */
+  readonly group?: string | undefined;
+  /** A transactional ID or prefix. */
+  readonly transactionalId?: string | undefined;
+  /** A lock name or prefix. */
+  readonly lock?: string | undefined;
+  /** Selects the cluster itself. */
+  readonly cluster?: boolean | undefined;
+  /** Shorthand for the ACLs of a role from the tokens file, such as `consume:topic:shop.*`. */
+  readonly role?: string | undefined;
+  /** The client's IP address. @defaultValue '*' */
+  readonly host?: string | undefined;
+}
+
+/** Selects ACLs. An absent field matches all. */
+export interface AclQuery {
+  /** Matches exactly, so `User:shop` does not select the ACLs of `User:*`. */
+  readonly principal?: string | undefined;
+  /** The type of resource. */
+  readonly resourceType?: ResourceType | undefined;
+  /** Selects the ACLs that apply to this resource name, including prefixes and `*`. */
+  readonly appliesTo?: string | undefined;
+}
+
+/**
+ * Access control lists, available as `client.admin.acls`. Each change is atomic, and reaches every
+ * broker within moments. It resolves to the number of ACLs that it added or removed.
+ *
+ * @example
+ * ```ts
+ * await client.admin.acls.grant({ principal: 'User:shop', topic: 'shop.*', operations: ['write'] });
+ * ```
+ */
+export interface AclAdmin {
+  /** Allows operations, unless another ACL denies them. */
+  grant(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  /** Forbids operations, whatever other ACLs and roles allow. */
+  deny(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  /** Undoes `grant` with the same arguments. Broader grants and all denials remain. */
+  revoke(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  /** Adds and removes exact entries, such as those from `list`. Use it to lift a denial. */
+  alter(
+    changes: { readonly add?: readonly Acl[]; readonly remove?: readonly Acl[] },
+    limits?: CallLimits,
+  ): Promise<number>;
+  /** Lists ACLs, sorted by principal and resource. */
+  list(query?: AclQuery, limits?: CallLimits): Promise<readonly Acl[]>;
+  /** False if the responding broker does not require authentication, and so allows everything. */
+  areEnforced(limits?: CallLimits): Promise<boolean>;
+}
+
+/** Users that sign in with a password, available as `client.admin.users`. */
+export interface UserAdmin {
+  /** Creates a user or changes its password. Only salted hashes of the password leave this process. */
+  set(name: string, credentials: { readonly password: string }, limits?: CallLimits): Promise<void>;
+  /**
+   * Deletes a user. Its ACLs and quota remain, and apply to a later user of the same name.
+   *
+   * @throws `UNKNOWN_USER` if the user does not exist.
+   */
+  delete(name: string, limits?: CallLimits): Promise<void>;
+  /** Lists the users, sorted by name. The super-user and the tokens file are not included. */
+  list(limits?: CallLimits): Promise<readonly UserInfo[]>;
+}
+
+/** Limits per principal and broker, available as `client.admin.quotas`. */
+export interface QuotaAdmin {
+  /** Changes the given limits of `User:NAME`, or the defaults with `User:*`. A limit of 0 is removed. */
+  set(principal: string, quota: QuotaLimits, limits?: CallLimits): Promise<void>;
+  /** Removes all limits of a principal, so that the defaults apply to it. */
+  delete(principal: string, limits?: CallLimits): Promise<void>;
+  /** Lists the quotas, sorted by principal. */
+  list(limits?: CallLimits): Promise<readonly Quota[]>;
+}
+
+export function createAclAdmin(calls: AdminCalls): AclAdmin {
+  const alter: AclAdmin['alter'] = async (changes, limits) => {
+    rejectUnknownOptions(
+      validateOptions(changes, 'changes'),
+      { add: true, remove: true },
+      'changes',
+    );
+    const { add = [], remove = [] } = changes;
+    const request = { requestId: calls.requestId(), add, remove };
+    return (await calls.change(adminService.alterAcls, request, limits)).changed;
+  };
+  return {
+    alter,
+    grant: async (specs, limits) => alter({ add: expandAcls(specs, 'allow') }, limits),
+    deny: async (specs, limits) => alter({ add: expandAcls(specs, 'deny') }, limits),
+    revoke: async (specs, limits) => alter({ remove: expandAcls(specs, 'allow') }, limits),
+    async list(query = {}, limits = {}) {
+      rejectUnknownOptions(
+        validateOptions(query, 'query'),
+        { principal: true, resourceType: true, appliesTo: true },
+        'query',
+      );
+      // The controllers have validated the entries.
+      return (await calls.call(adminService.listAcls, query, limits)).acls as readonly Acl[];
+    },
+    areEnforced: async (limits) =>
+      (await calls.call(adminService.listAcls, { principal: '' }, limits)).isEnforced,
+  };
+}
+
+export function createUserAdmin(calls: AdminCalls): UserAdmin {
+  const alter = async (
+    change: Omit<AlterUserRequest, 'requestId'>,
+    limits?: CallLimits,
+  ): Promise<void> => {
+    validateText(change.name, 'user name');
+    await calls.change(adminService.alterUser, { ...change, requestId: calls.requestId() }, limits);
+  };
+  return {
+    async set(name, credentials, limits) {
+      // Not `validateOptions`, whose error would quote a password that was passed by itself.
+      const { password } = { ...credentials };
+      await alter(
+        { name, set: await credentialsForPassword(validateText(password, 'password')), remove: [] },
+        limits,
+      );
+    },
+    delete: (name, limits) =>
+      alter({ name, set: [], remove: Object.keys(scramMechanisms) }, limits),
+    list: async (limits) => (await calls.call(adminService.listUsers, {}, limits)).users,
+  };
+}
+
+const noLimits = { produceBytesPerSecond: 0, fetchBytesPerSecond: 0, connections: 0 };
+
+export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
+  const set: QuotaAdmin['set'] = async (principal, quota, limits) => {
+    validateText(principal, 'principal');
+    rejectUnknownOptions(validateOptions(quota, 'quota'), noLimits, 'quota');
+    for (const name of quotaLimitNames) {
+      const { [name]: value = 0 } = quota;
+      if (!Number.isSafeInteger(value) || value < 0)
+        throw invalidRequest(`${name} ${value}: expected a whole number from 0`);
+    }
+    await calls.change(
+      adminService.alterQuota,
+      { ...quota, principal, requestId: calls.requestId(), validateOnly: false },
+      limits,
+    );
+  };
+  return {
+    set,
+    delete: (principal, limits) => set(principal, noLimits, limits),
+    list: async (limits) => (await calls.call(adminService.listQuotas, {}, limits)).quotas,
+  };
+}
+
+const specFields = {
+  principal: true,
+  operations: true,
+  topic: true,
+  group: true,
+  transactionalId: true,
+  lock: true,
+  cluster: true,
+  role: true,
+  host: true,
+};
+
+/** Returns the entries that the specs stand for, or throws INVALID_REQUEST. */
+export function expandAcls(
+  specs: AclSpec | readonly AclSpec[],
+  permission: Acl['permission'],
+): Acl[] {
+  return [specs].flat().flatMap((spec) => {
+    rejectUnknownOptions(validateOptions(spec, 'ACL'), specFields, 'ACL');
+    const client = {
+      principal: validateText(spec.principal, 'principal'),
+      host: validateText(spec.host ?? '*', 'host'),
+    };
+    return rulesOf(spec, permission).map((rule) => ({ ...client, ...rule }));
+  });
+}
+
+function rulesOf(spec: AclSpec, permission: Acl['permission']): AclRule[] {
+  const { role, operations = [] } = spec;
+  validateList(operations, 'operations');
+  const names = [
+    ['topic', spec.topic],
+    ['group', spec.group],
+    ['transactional-id', spec.transactionalId],
+    ['lock', spec.lock],
+    ['cluster', spec.cluster === true ? clusterResourceName : undefined],
+  ] as const;
+  const [resource, another] = names.filter(([, name]) => name !== undefined);
+  if (role !== undefined && resource === undefined && operations.length === 0) {
+    // That would also deny describing the cluster and the resources, which every role includes.
+    if (permission === 'deny')
+      throw invalidRequest('a role cannot be denied; name the operations instead');
+    const rules = rulesOfRole(role);
+    if (rules === undefined)
+      throw invalidRequest(`unknown role "${role}"; valid roles are ${validRoles}`);
+    return rules;
+  }
+  if (
+    role !== undefined ||
+    resource === undefined ||
+    another !== undefined ||
+    operations.length === 0
+  )
+    throw invalidRequest(
+      'an ACL needs either a role, or operations and exactly one topic, group, transactional ID, lock or the cluster',
+    );
+  const [resourceType, name] = resource;
+  return operations.map((operation) => ({
+    permission,
+    operation: validateChoice(
+      operation,
+      [...operationsByResourceType[resourceType], 'all'],
+      `${resourceType} operation`,
+    ),
+    resourceType,
+    ...parseNamePattern(validateText(name, resourceType)),
+  }));
+}
+
+function validateText(value: unknown, label: string): string {
+  if (typeof value === 'string' && value !== '') return value;
+  throw invalidRequest(`${label}: expected a non-empty string`);
+}
