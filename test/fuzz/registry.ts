@@ -6,6 +6,7 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'compressed-batch': async () => (await import('./targets/record-batch.ts')).compressedBatchTarget,
   messages: async () => (await import('./targets/messages.ts')).messagesTarget,
   'metadata-records': async () => (await import('./targets/messages.ts')).metadataRecordsTarget,
+  'kafka-request': async () => (await import('./targets/kafka-request.ts')).kafkaRequestTarget,
   'raft-message': async () => (await import('./targets/raft.ts')).raftMessageTarget,
   'raft-rows': async () => (await import('./targets/raft.ts')).raftRowsTarget,
   'link-frames': async () => (await import('./targets/peer-link.ts')).linkFramesTarget,

@@ -34,6 +34,7 @@ const { values } = parseToolOptions(usage, {
     minutes: { type: 'string' },
     of: { type: 'string', default: 'cluster' },
     mutant: { type: 'string' },
+    kafka: { type: 'boolean', default: false },
     'over-budget': { type: 'boolean', default: false },
     deleting: { type: 'boolean', default: false },
     'going-back': { type: 'boolean', default: false },

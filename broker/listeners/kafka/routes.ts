@@ -15,7 +15,7 @@ import { registerGroupOffsets } from './group-offsets.ts';
 import { registerLogOffsets } from './log-offsets.ts';
 import { registerMetadata } from './metadata.ts';
 import { registerProduce } from './produce.ts';
-import { KafkaRouter } from './router.ts';
+import { KafkaRouter, type Route } from './router.ts';
 import { registerTransactionAdmin } from './transaction-admin.ts';
 import { registerTransactions } from './transactions.ts';
 
@@ -40,6 +40,11 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerTransactions,
   registerTransactionAdmin,
 ];
+
+/** The routes that a broker advertises. Registration only captures the API, so none is needed. */
+export function advertisedRoutes(): Omit<Route, 'handler'>[] {
+  return createKafkaRouter({} as BrokerApi).routes;
+}
 
 export function createKafkaRouter(api: BrokerApi): KafkaRouter {
   const router = new KafkaRouter();

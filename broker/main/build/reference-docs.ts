@@ -1,5 +1,5 @@
 /**
- * Generates the reference pages for errors, settings and metrics from their definitions in code.
+ * Generates the reference pages for errors, settings, metrics and Kafka APIs from the code.
  * `npm run docs` writes them, and a test fails if the committed pages are stale.
  */
 
@@ -10,6 +10,7 @@ import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { describeSettingType, type SettingDefinition } from '../../../proto/model/setting.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { advertisedRoutes } from '../../listeners/kafka/routes.ts';
 import { nodeMetrics } from '../../observability/metrics/node-metrics.ts';
 import { createNodeView } from '../../observability/node-view.ts';
 
@@ -21,6 +22,7 @@ export function generatedDocuments(
     ['docs/reference/errors.md', errorsDocument()],
     ['docs/reference/configuration.md', configurationDocument(topicSettings)],
     ['docs/reference/metrics.md', metricsDocument()],
+    ['docs/reference/kafka-apis.md', kafkaApisDocument()],
   ]);
 }
 
@@ -87,6 +89,30 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
     '',
     ...table(brokerSettings),
+    '',
+  ].join('\n');
+}
+
+function kafkaApisDocument(): string {
+  const rows = advertisedRoutes()
+    .sort((a, b) => a.api.key - b.api.key)
+    .map(({ api, minVersion, maxVersion }) => {
+      const versions = minVersion === maxVersion ? minVersion : `${minVersion}–${maxVersion}`;
+      return `| ${api.key} | ${api.name} | ${versions} |`;
+    });
+  return [
+    generatedNotice,
+    '# Kafka APIs',
+    '',
+    'Brokers advertise these APIs on their client port. A request for another API or version closes the connection, as in',
+    'Kafka, and the broker logs `kafka-connection-closed` with the reason.',
+    '',
+    '| Key | API | Versions |',
+    '| --- | --- | --- |',
+    ...rows,
+    '',
+    'Produce 0–2 fail with `UNSUPPORTED_VERSION`. They are advertised because older versions of librdkafka otherwise turn off',
+    'compression.',
     '',
   ].join('\n');
 }

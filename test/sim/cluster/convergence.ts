@@ -31,7 +31,9 @@ export async function converge(
   const { world } = cluster;
   const { readers, groups, operator, churn, voters, reshaper, compacted } = clients;
   const probing = clients.writers;
-  const writers = compacted === undefined ? probing : [...probing, compacted.writer];
+  const writers = [...probing, compacted?.writer, clients.kafkaWriter].filter(
+    (writer) => writer !== undefined,
+  );
   operator.stop();
   churn?.settle();
   voters?.stop();

@@ -72,6 +72,8 @@ export interface UncleanPlan {
 }
 
 export interface ClusterSwarm extends ExtraPlans {
+  /** Kafka clients write and read the first topic, alongside the native ones. */
+  readonly usesKafka?: boolean;
   readonly roles: Roles;
   readonly faults: readonly ClusterFaultKind[];
   /** Mean time between two faults. */

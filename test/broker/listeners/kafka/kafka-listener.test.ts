@@ -1,23 +1,123 @@
-import { describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createNodeMachine } from '../../../../broker/main/machine.ts';
+import { startNode } from '../../../../broker/main/node.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { encodeRequest } from '../../../../proto/kafka/envelope.ts';
+import { createTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
-import { startCluster as sim } from '../../../sim/scenarios/setup.ts';
+import {
+  listOffsetsApi,
+  metadataApi,
+  produceApi,
+} from '../../../../proto/kafka/messages/records.ts';
+import { limits } from '../../../../proto/model/limits.ts';
+import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
+import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import { singleNodeConfig } from '../../main/single-node.ts';
 
-describe('KafkaListener', () => {
-  it('serves ApiVersions on the gRPC port', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
-    using client = await KafkaTestClient.connect(cluster.brokers[0] ?? '');
-    const { apiKeys } = await client.send(apiVersionsApi, 4, {});
-    expect(apiKeys).toContainEqual({ apiKey: 18, minVersion: 0, maxVersion: 4 });
+const pemPath = (name: string) => packagePath(`test/proto/rpc/grpc/certificates/${name}.pem`);
+const pem = (name: string) => readFileSync(pemPath(name));
+const lost = { code: 'CONNECTION_LOST' };
+
+describe('Kafka clients on the client port', () => {
+  let cluster: Awaited<ReturnType<typeof startCluster>>;
+  let address: string;
+
+  beforeAll(async () => {
+    cluster = await startCluster({ nodes: 1 });
+    address = cluster.brokers.join();
   });
-  it('serves ApiVersions in the simulator', async () => {
-    const {
-      world: { time },
-      cluster,
-    } = await sim(['broker,controller'], 2000);
-    const client = await time.complete(cluster.connectKafka(1), 1000);
-    const { finalizedFeatures } = await time.complete(client.send(apiVersionsApi, 4, {}), 1000);
-    expect(finalizedFeatures).toMatchObject([{ maxVersionLevel: 2 }]);
+  afterAll(() => cluster.close());
+
+  it('lose no acks=0 write when they disconnect right after sending', async () => {
+    using kafka = await KafkaTestClient.connect(address);
+    await kafka.send(createTopicsApi, 7, {
+      timeoutMs: 10_000,
+      topics: [{ name: 't', numPartitions: 1, replicationFactor: 1 }],
+    });
+    const latest = { topics: [{ name: 't', partitions: [{ timestamp: -1 }] }] };
+    const endOffset = async () =>
+      (await kafka.send(listOffsetsApi, 6, latest)).topics[0]?.partitions[0]?.offset;
+    await expect.poll(endOffset).toBe(0);
+    const builder = new BatchBuilder({ maxBytes: 100 });
+    builder.append(1, null, null, []);
+    const request = {
+      acks: 0,
+      topicData: [{ name: 't', partitionData: [{ records: builder.seal() }] }],
+    };
+    const frame = Buffer.concat(
+      encodeRequest(produceApi, { version: 9, correlationId: 0, clientId: null }, request),
+    );
+    const socket = connect(Number(address.split(':')[1]), '127.0.0.1');
+    await once(socket.resume().end(Buffer.alloc(2_000 * frame.length, frame)), 'close');
+    await expect.poll(endOffset).toBe(2_000);
+  });
+
+  it('are subject to the faults of a test cluster', async () => {
+    using kafka = await KafkaTestClient.connect(address);
+    cluster.pause(1);
+    const held = kafka.send(apiVersionsApi, 4, {});
+    (await KafkaTestClient.connect(address)).close();
+    cluster.resume(1);
+    await held;
+    await kafka.send(apiVersionsApi, 4, {});
+    cluster.isolate(1);
+    await expect(kafka.send(apiVersionsApi, 4, {})).rejects.toMatchObject(lost);
+  });
+});
+
+describe('Kafka clients on a port that requires authentication', () => {
+  async function startSecured(tokens: string, settings: Record<string, string> = {}) {
+    const folder = mkdtempSync(join(tmpdir(), 'highwater-kafka-'));
+    const tokensFile = join(folder, 'tokens');
+    writeFileSync(tokensFile, tokens);
+    const config = singleNodeConfig(join(folder, 'data'), {
+      'tokens-file': tokensFile,
+      ...settings,
+    });
+    const machine = createNodeMachine(config);
+    const node = await startNode(config, machine, new AbortController().signal);
+    onTestFinished(async () => {
+      await node.kill();
+      rmSync(folder, { recursive: true });
+    });
+    await expect.poll(() => node.readiness.isReady).toBe(true);
+    return { address: node.addresses.grpc, machine, tokensFile };
+  }
+
+  it('can only negotiate versions, in small requests, without credentials', async () => {
+    const { address } = await startSecured('secret anna admin');
+    using kafka = await KafkaTestClient.connect(address);
+    expect(await kafka.send(apiVersionsApi, 4, {})).toMatchObject({ errorCode: 0 });
+    await expect(kafka.send(metadataApi, 12, {})).rejects.toMatchObject(lost);
+    using large = await KafkaTestClient.connect(address);
+    large.clientId = 'x'.repeat(limits.maxKafkaUnauthenticatedBytes);
+    await expect(large.send(apiVersionsApi, 4, {})).rejects.toMatchObject(lost);
+  });
+
+  it('are served with a listed certificate, until it is removed from the list', async () => {
+    const { address, machine, tokensFile } = await startSecured(
+      'cert:O=example,CN=alice alice admin',
+      {
+        'tls-cert': pemPath('server'),
+        'tls-key': pemPath('server.key'),
+        'tls-ca': pemPath('authority'),
+        'tls-client-auth': 'required',
+      },
+    );
+    const tls = { ca: pem('authority'), cert: pem('alice'), key: pem('alice.key') };
+    using kafka = await KafkaTestClient.connect(address, tls);
+    expect((await kafka.send(metadataApi, 12, {})).brokers).toHaveLength(1);
+    writeFileSync(tokensFile, 'secret anna admin');
+    machine.reload();
+    await expect(kafka.send(metadataApi, 12, {})).rejects.toMatchObject(lost);
+    using unlisted = await KafkaTestClient.connect(address, tls);
+    await expect(unlisted.send(metadataApi, 12, {})).rejects.toMatchObject(lost);
   });
 });

@@ -8,6 +8,8 @@ import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm, CompactedPlan } from '../swarm.ts';
 import { SimChurn } from './churn.ts';
 import { SimGroup } from './group.ts';
+import { KafkaConsumer } from './kafka-consumer.ts';
+import { KafkaWriter } from './kafka-writer.ts';
 import { Ledger, type OnGuaranteed } from './ledger.ts';
 import { SimOperator } from './operator.ts';
 import { SeenRecords, SimReader } from './reader.ts';
@@ -23,6 +25,7 @@ export class ClusterClients {
   readonly losses: LossTracker;
   readonly seen = new SeenRecords();
   readonly writers: readonly SimWriter[];
+  readonly kafkaWriter: KafkaWriter | undefined;
   readonly readers: readonly SimReader[];
   readonly groups: readonly SimGroup[];
   readonly operator: SimOperator;
@@ -67,6 +70,14 @@ export class ClusterClients {
       });
     });
     const topics = swarm.topics.map(({ name }) => name);
+    const [topic = ''] = topics;
+    this.kafkaWriter = swarm.usesKafka ? new KafkaWriter(cluster, topic, this.ledger) : undefined;
+    if (swarm.usesKafka && !swarm.deletesRecords) {
+      const { seen, losses } = this;
+      const source = new KafkaConsumer(cluster, topic);
+      const options = { number: this.readers.length + 1, topic, source, seen, watermark, losses };
+      this.readers = [...this.readers, new SimReader(cluster, { ...options, readFrom: 'leader' })];
+    }
     this.groups = swarm.groups.map(
       (plan, index) =>
         new SimGroup(cluster, { name: `group-${index + 1}`, plan, topics, watermark }),
@@ -135,7 +146,7 @@ export class ClusterClients {
 
   get #all(): readonly { run(): Promise<void>; stop(): void }[] {
     const { churn, voters, reshaper, compacted } = this;
-    const optional = [churn, voters, reshaper, compacted?.writer].filter(
+    const optional = [churn, voters, reshaper, compacted?.writer, this.kafkaWriter].filter(
       (actor) => actor !== undefined,
     );
     return [...this.writers, ...this.readers, ...this.groups, this.operator, ...optional];

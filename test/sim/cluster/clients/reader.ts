@@ -6,12 +6,20 @@
  */
 
 import { openClient } from '../../../../client/client.ts';
-import type { ReadRecord } from '../../../../client/reader/read-record.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { LossTracker } from '../../checkers/losses.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
 export type ReadFrom = 'leader' | 'nearest' | number;
+
+/** The part of a record that is checked, whichever protocol delivered it. */
+export interface ObservedRecord {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number | bigint;
+  readonly leaderEpoch: number;
+  text(): string;
+}
 
 interface SeenRecord {
   readonly value: string;
@@ -47,6 +55,8 @@ export interface SimReaderOptions {
   readonly number: number;
   readonly topic: string;
   readonly readFrom: ReadFrom;
+  /** Reads the topic in place of the production client. */
+  readonly source?: { read(signal: AbortSignal): AsyncIterable<ObservedRecord> };
   readonly seen: SeenRecords;
   /** Returns a partition's peak high watermark. */
   readonly watermark: (topic: string, partition: number) => number;
@@ -82,7 +92,7 @@ export class SimReader {
   }
 
   async run(): Promise<void> {
-    const { number, topic } = this.#options;
+    const { number, topic, source } = this.#options;
     let { readFrom } = this.#options;
     const { world } = this.#cluster;
     const client = await openClient(this.#cluster.clientRuntime(`reader-${number}`), {
@@ -93,8 +103,9 @@ export class SimReader {
     while (!signal.aborted) {
       this.#next.clear();
       try {
-        for await (const record of client.reader({ topic, from: 'earliest', readFrom, signal }))
-          this.#onRecord(record);
+        const records =
+          source?.read(signal) ?? client.reader({ topic, from: 'earliest', readFrom, signal });
+        for await (const record of records) this.#onRecord(record);
       } catch (caught) {
         if (signal.aborted) break;
         const { code } = HighwaterError.from(caught);
@@ -111,7 +122,7 @@ export class SimReader {
     this.#stop.abort();
   }
 
-  #onRecord(record: ReadRecord): void {
+  #onRecord(record: ObservedRecord): void {
     const { world } = this.#cluster;
     const { topic, seen, watermark, readFrom, losses } = this.#options;
     const partitionKey = `${topic}/${record.partition}`;

@@ -15,6 +15,10 @@ interface VariantDefinition {
 }
 
 export const variants = {
+  kafka: {
+    description: "add an idempotent producer and a consumer that use Kafka's protocol",
+    reshape: (swarm) => ({ ...swarm, usesKafka: true }),
+  },
   'over-budget': {
     description: 'lose more disks than the guarantees cover; partitions must halt and log why',
     reshape: (swarm, random) => beyondBudget(swarm, random.fork('beyond budget')),

@@ -1,0 +1,188 @@
+import { describe, expect, it } from 'vitest';
+import { decodeResponse } from '../../../../proto/kafka/envelope.ts';
+import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
+import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
+import {
+  fetchApi,
+  listOffsetsApi,
+  metadataApi,
+  produceApi,
+} from '../../../../proto/kafka/messages/records.ts';
+import { zeroUuid } from '../../../../proto/kafka/schema.ts';
+import { invariant } from '../../../../proto/model/invariant.ts';
+import { limits } from '../../../../proto/model/limits.ts';
+import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
+import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';
+import { kafkaApis, type PickValue, sampleMessage } from '../../../support/kafka-apis.ts';
+import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+
+/** One simulated broker with the topic `t`, and a Kafka connection to it. */
+async function setUp() {
+  const { world, cluster, client } = await startCluster(['broker,controller'], 2_000);
+  const { time } = world;
+  const run = <Value>(work: Promise<Value>) => time.complete(work, 700_000);
+  const { topicId } = await run(
+    client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 1 }),
+  );
+  await time.advance(500);
+  const [node] = cluster.nodes;
+  const traffic = node?.running?.broker?.traffic;
+  invariant(node !== undefined && traffic !== undefined, 'the broker runs');
+  const connect = () => run(cluster.connectKafka(1));
+  return { world, time, run, node, traffic, topicId, connect, kafka: await connect() };
+}
+
+function batchOf(valueBytes: number): Buffer {
+  const builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
+  builder.append(1, null, Buffer.alloc(valueBytes), []);
+  return builder.seal();
+}
+
+function write(name = 't', valueBytes = 1) {
+  return {
+    acks: -1,
+    timeoutMs: 5_000,
+    topicData: [{ name, partitionData: [{ records: batchOf(valueBytes) }] }],
+  };
+}
+
+const read = {
+  minBytes: 1,
+  maxWaitMs: 20_000,
+  topics: [{ topic: 't', partitions: [{ partitionMaxBytes: 1 }] }],
+};
+
+function sendHex({ socket }: KafkaTestClient, hex: string): void {
+  socket.write([Buffer.from(hex.replaceAll(' ', ''), 'hex')], () => undefined);
+}
+
+describe('a Kafka connection', () => {
+  it('answers a newer ApiVersions request in version 0, and accepts the retry', async () => {
+    const { run, kafka } = await setUp();
+    kafka.sendOnly(apiVersionsApi, 99, {});
+    expect(decodeResponse(apiVersionsApi, 0, await run(kafka.nextFrame())).response).toMatchObject({
+      errorCode: kafkaErrors.UNSUPPORTED_VERSION,
+      apiKeys: [{ apiKey: 18, maxVersion: 4 }],
+    });
+    const { apiKeys, finalizedFeatures } = await run(kafka.send(apiVersionsApi, 4, {}));
+    expect(apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 });
+    expect(finalizedFeatures).toMatchObject([{ name: 'highwater.version', maxVersionLevel: 2 }]);
+  });
+
+  it('appends pipelined writes at once, and responds in request order', async () => {
+    const { time, run, kafka, traffic } = await setUp();
+    const writes = ['t', 'missing', 't'].map((topic) => kafka.send(produceApi, 9, write(topic)));
+    const latest = kafka.send(listOffsetsApi, 6, {
+      topics: [{ name: 't', partitions: [{ timestamp: -1 }] }],
+    });
+    await time.runUntil(() => traffic.producedRecords === 2, 1_000);
+    expect(traffic.produceMs.sum, 'no write has waited for its flush yet').toBe(0);
+    const results = await run(Promise.all(writes));
+    expect(results.map(({ responses }) => responses[0]?.partitionResponses[0]?.baseOffset)).toEqual(
+      [0, -1, 1],
+    );
+    expect((await run(latest)).topics[0]?.partitions[0]?.offset).toBe(2);
+  });
+
+  it('is released at once when the client leaves during a long poll', async () => {
+    const { world, time, node, kafka } = await setUp();
+    const scrape = createScraper(world);
+    kafka.sendOnly(fetchApi, 12, read);
+    await time.advance(100);
+    expect(await scrape(node, 'kafka_connections')).toBe(1);
+    kafka.close();
+    await time.advance(100);
+    expect(await scrape(node, 'kafka_connections')).toBe(0);
+  });
+
+  it('is closed quietly after ten idle minutes', async () => {
+    const { time, run, kafka, traffic } = await setUp();
+    await time.advance(limits.maxRpcConnectionIdleMs - 1_000);
+    expect(kafka.isClosed).toBe(false);
+    await run(kafka.closed);
+    expect(traffic.kafkaDisconnects.size).toBe(0);
+  });
+});
+
+describe('a Kafka connection with bad input', () => {
+  it.each([
+    ['an empty frame', '00000000', 'INVALID_REQUEST'],
+    ['a truncated header', '00000003 0003 00', 'INVALID_REQUEST'],
+    ['an oversized frame', '01000001', 'MESSAGE_TOO_LARGE'],
+    ['a negative length', 'ffffffff', 'MESSAGE_TOO_LARGE'],
+    ['an unknown key', '0000000a 7fff 0000 00000001 ffff', 'UNSUPPORTED_VERSION'],
+    ['an unknown version', '0000000a 0003 0063 00000001 ffff', 'UNSUPPORTED_VERSION'],
+    ['a huge array count', '0000000e 0003 0001 00000001 ffff 7fffffff', 'INVALID_REQUEST'],
+    ['a frame that never completes', '00000010 0003', 'DEADLINE_EXCEEDED'],
+  ])('is closed after %s, and other clients are unaffected', async (_name, hex, reason) => {
+    const { run, kafka, connect, traffic } = await setUp();
+    const other = await connect();
+    sendHex(kafka, hex);
+    await run(kafka.closed);
+    expect([...traffic.kafkaDisconnects]).toEqual([[reason, 1]]);
+    expect((await run(other.send(metadataApi, 12, {}))).brokers).toHaveLength(1);
+  });
+
+  it('is not served while it reads no responses, and is closed if that lasts', async () => {
+    const { time, run, kafka, traffic } = await setUp();
+    await run(kafka.send(produceApi, 9, write('t', 600_000)));
+    kafka.socket.setPaused(true);
+    const reads = Array.from({ length: 10 }, () => kafka.send(fetchApi, 12, read));
+    await time.advance(5_000);
+    expect(traffic.fetchedBytes).toBeLessThan(2 * limits.maxKafkaUnreadBytes);
+    kafka.socket.setPaused(false);
+    await run(Promise.all(reads));
+
+    kafka.socket.setPaused(true);
+    kafka.sendOnly(fetchApi, 12, read);
+    await run(kafka.closed);
+    expect([...traffic.kafkaDisconnects]).toEqual([['DEADLINE_EXCEEDED', 1]]);
+  });
+
+  it('is evicted when incomplete requests fill the memory for clients', async () => {
+    const { run, kafka, connect, traffic } = await setUp();
+    const partial = Buffer.alloc(limits.maxRpcMessageBytes);
+    partial.writeInt32BE(partial.length);
+    for (let sent = 0; sent < limits.maxRpcReceiveBytes; sent += partial.length)
+      (await connect()).socket.write([partial], () => undefined);
+    expect((await run(kafka.send(metadataApi, 12, {}))).brokers).toHaveLength(1);
+    expect([...traffic.kafkaDisconnects]).toEqual([['OVERLOADED', 1]]);
+  });
+
+  it('gets a response to well-formed requests with absurd values, for every API', async () => {
+    const { world, run, kafka, topicId } = await setUp();
+    const random = new SeededRandom(Number(process.env['FUZZ_SEED'] ?? 1));
+    const values = {
+      bool: [true, false],
+      int8: [0, 1, 2, 4, -1, 127],
+      int16: [1, -1, -2, 32_767],
+      int32: [0, 0, 1, -1, 10_000, -(2 ** 31), 2 ** 31 - 1],
+      int64: [0, -1, -2, -100, Number.MAX_SAFE_INTEGER],
+      float64: [1, -1, Number.NaN],
+      uuid: [topicId, zeroUuid, 'ffffffff-ffff-ffff-ffff-ffffffffffff'],
+      string: ['t', 't', '', '1', '__proto__', '\0(', 'x'.repeat(32_767)],
+      bytes: [Buffer.alloc(0), Buffer.alloc(9, 0xff)],
+      records: [Buffer.alloc(0), Buffer.alloc(99, 0xff), batchOf(1)],
+    };
+    const pick: PickValue = (kind, name) =>
+      name.endsWith('TimeoutMs') ? 6_000 : values[kind][random.below(values[kind].length)];
+    const { apiKeys } = await run(kafka.send(apiVersionsApi, 4, {}));
+    // Deletions go last, so that the other requests can find the topic.
+    const apis = kafkaApis
+      .filter(({ name }) => !name.startsWith('Sasl'))
+      .sort((a, b) => Number(a.name.startsWith('Delete')) - Number(b.name.startsWith('Delete')));
+    for (const api of apis) {
+      const { minVersion = 0, maxVersion = -1 } =
+        apiKeys.find(({ apiKey }) => apiKey === api.key) ?? {};
+      for (let round = 0; round < 20 && maxVersion >= 0; round++) {
+        const version = minVersion + (round % (maxVersion - minVersion + 1));
+        const response = kafka.send(api, version, sampleMessage(api.request, version, pick));
+        await expect(run(response), `${api.name} v${version}`).resolves.toBeDefined();
+        expect(world.reached.has('rpc-handler-failed'), `${api.name} v${version} threw`).toBe(
+          false,
+        );
+      }
+    }
+  });
+});

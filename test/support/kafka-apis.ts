@@ -1,0 +1,61 @@
+/** Every Kafka API that has a table, and sample messages derived from the tables. */
+import * as admin from '../../proto/kafka/messages/admin.ts';
+import * as connection from '../../proto/kafka/messages/connection.ts';
+import * as groups from '../../proto/kafka/messages/groups.ts';
+import * as records from '../../proto/kafka/messages/records.ts';
+import * as security from '../../proto/kafka/messages/security.ts';
+import * as shareGroups from '../../proto/kafka/messages/share-groups.ts';
+import * as transactions from '../../proto/kafka/messages/transactions.ts';
+import type { FieldSpec, Fields, KafkaApi } from '../../proto/kafka/schema.ts';
+
+export const kafkaApis: readonly KafkaApi[] = Object.values({
+  ...admin,
+  ...connection,
+  ...groups,
+  ...records,
+  ...security,
+  ...shareGroups,
+  ...transactions,
+});
+
+export function versionsOf({ versions: [min, max] }: KafkaApi): number[] {
+  return Array.from({ length: max - min + 1 }, (_, index) => min + index);
+}
+
+export function fieldsIn(fields: Fields, version: number): [name: string, spec: FieldSpec][] {
+  return Object.entries(fields).flatMap(([name, { spec }]) =>
+    spec.minVersion <= version && version <= spec.maxVersion ? [[name, spec]] : [],
+  );
+}
+
+const samples = {
+  bool: true,
+  int8: -8,
+  int16: 1600,
+  int32: -320_000,
+  int64: 2 ** 40 + 2 ** 31,
+  float64: 0.5,
+  uuid: '01234567-89ab-cdef-0123-456789abcdef',
+  string: 'größe',
+  bytes: Buffer.from('bytes'),
+  records: Buffer.from('records'),
+};
+
+export type PickValue = (kind: keyof typeof samples, name: string) => unknown;
+
+/** A message in which every field of the version is set, and every list has two elements. */
+export function sampleMessage(
+  fields: Fields,
+  version: number,
+  pick: PickValue = (kind) => samples[kind],
+): Record<string, unknown> {
+  const sample = (name: string, { type }: FieldSpec): unknown => {
+    if (type.kind === 'array') return [sample(name, type.element), sample(name, type.element)];
+    return type.kind === 'struct'
+      ? sampleMessage(type.fields, version, pick)
+      : pick(type.kind, name);
+  };
+  return Object.fromEntries(
+    fieldsIn(fields, version).map(([name, spec]) => [name, sample(name, spec)]),
+  );
+}
