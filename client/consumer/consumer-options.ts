@@ -33,7 +33,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
   readonly onInvalid?: InvalidRecordListener;
   /**
    * Subscribes to every topic whose whole name matches this regular expression. The coordinator
-   * evaluates it.
+   * evaluates it with RE2, which has no backreferences or lookaround.
    * @defaultValue no pattern
    */
   readonly topicPattern?: string;

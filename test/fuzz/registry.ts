@@ -25,6 +25,8 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
+  'consumer-protocol': async () =>
+    (await import('./targets/consumer-protocol.ts')).consumerProtocolTarget,
   'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
   'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
   'console-fields': async () => (await import('./targets/console-fields.ts')).consoleFieldsTarget,

@@ -160,6 +160,13 @@ export const harnesses: readonly Harness[] = [
     ),
   },
   {
+    name: 'kafka-groups-simulator',
+    areas: ['kafka-group'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateCluster(seed, { variants: ['kafka-groups'] })),
+    ),
+  },
+  {
     name: 'cluster-simulator',
     areas: ['replication', 'election', 'controller', 'raft'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>

@@ -7,6 +7,7 @@ import { applyPatch, type Mutant } from './patch.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { electionMutants } from './patches/election.ts';
 import { groupMutants } from './patches/group.ts';
+import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
 import { producerMutants } from './patches/producer.ts';
 import { raftMutants } from './patches/raft.ts';
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...raftStoreMutants,
   ...leaseMutants,
   ...groupMutants,
+  ...kafkaGroupMutants,
   ...producerMutants,
   ...storageMutants,
 ];

@@ -80,6 +80,21 @@ export const clusterGoals: readonly string[] = [
   'voters: remove',
 ];
 
+export const kafkaGroupGoals: readonly string[] = [
+  'kafka-classic join retried',
+  'kafka-classic sync retried',
+  'kafka-classic sync REBALANCE_IN_PROGRESS',
+  'kafka-classic heartbeat UNKNOWN_MEMBER_ID',
+  'kafka-classic commit NONE',
+  'kafka-classic commit ILLEGAL_GENERATION',
+  'kafka-classic commit FENCED_INSTANCE_ID',
+  'kafka-consumer heartbeat retried',
+  'kafka-consumer heartbeat UNKNOWN_MEMBER_ID',
+  'kafka-consumer commit NONE',
+  'kafka-consumer commit STALE_MEMBER_EPOCH',
+  'kafka-consumer commit FENCED_INSTANCE_ID',
+];
+
 export const quorumGoals: readonly string[] = [
   'elected',
   'quorum-campaign transfer',

@@ -4,7 +4,7 @@
  */
 import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
-import { variantNames, variants } from './cluster/variants/variants.ts';
+import { type Variant, variantGoals, variantNames, variants } from './cluster/variants/variants.ts';
 import { clusterGoals, quorumGoals } from './goals.ts';
 import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
 import { replayCommand, type SeedRun } from './runner/seed-run.ts';
@@ -42,6 +42,7 @@ const { values } = parseToolOptions(usage, {
     unclean: { type: 'boolean', default: false },
     delayed: { type: 'boolean', default: false },
     bridged: { type: 'boolean', default: false },
+    'kafka-groups': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },
@@ -89,7 +90,7 @@ async function main(): Promise<void> {
   for (const [situation, count] of [...reached].sort(([a], [b]) => (a < b ? -1 : 1)))
     console.log(`  ${count}\t${situation}`);
   if (failed.length > 0) process.exitCode = 1;
-  if (sum.seeds >= seedsForGoals && run.variants.length === 0) checkGoals(reached);
+  if (sum.seeds >= seedsForGoals) checkGoals(reached, run.variants);
   if (failed[0] !== undefined) await printShrunk(run, failed[0]);
 }
 
@@ -119,8 +120,9 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 }
 
 /** Fails the command if no seed reached some coverage goal. */
-function checkGoals(reached: ReadonlyMap<string, number>): void {
-  const goals = values.of === 'quorum' ? quorumGoals : clusterGoals;
+function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
+  const defaults = values.of === 'quorum' ? quorumGoals : clusterGoals;
+  const goals = selected.length === 0 ? defaults : selected.flatMap(variantGoals);
   const missing = goals.filter((goal) => !reached.has(goal));
   if (missing.length === 0) return;
   console.log(`NEVER REACHED ${missing.join(', ')}`);

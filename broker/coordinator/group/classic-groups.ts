@@ -110,6 +110,8 @@ export class ClassicGroups {
     const isNew = request.isNew || this.#issuedIds.has(member);
     const decision = decideClassicJoin(state, { ...request, isNew });
     if (decision.kind === 'rejected') return this.#reject(decision);
+    // A member that retries while the log is blocked sends no heartbeats, but is alive.
+    this.touch(group, member);
     this.#host.writer.checkWritable();
     this.#issuedIds.delete(member);
     if (isNew) this.#host.log('member-joined', state, [member]);

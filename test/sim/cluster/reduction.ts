@@ -56,7 +56,7 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
     case 'readers':
       return { readers: [] };
     case 'groups':
-      return { groups: [] };
+      return { groups: [], hasKafkaGroups: false };
     case 'writers':
       return { writers: swarm.writers.slice(0, 1) };
     case 'topics':

@@ -95,6 +95,7 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly survivesLostDisk: boolean;
   readonly writers: readonly WriterPlan[];
   readonly groups: readonly GroupPlan[];
+  readonly hasKafkaGroups?: boolean;
   /** More disks are lost than the guarantees cover. */
   readonly isOverBudget: boolean;
   /** After the faults, a majority of controllers lose their disks and the quorum is recovered. */

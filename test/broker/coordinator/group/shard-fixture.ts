@@ -89,7 +89,25 @@ export async function loadShard(
     onFailed: (code) => failures.push(code),
   });
   await shard.load();
-  return { time, log, shard, failures };
+  /** Commits what has been written, and returns the response that was waiting for that. */
+  const settle = async <Result>(response: Promise<Result>): Promise<Result> => {
+    await Promise.allSettled([response, time.advance(1).then(() => log.acknowledge())]);
+    return response;
+  };
+  /** Ticks the shard and commits its writes, as the runtime would. */
+  const runFor = async (ms: number): Promise<void> => {
+    for (let left = ms; left > 0; left -= 200) {
+      await time.advance(200);
+      shard.tick();
+      log.acknowledge();
+    }
+  };
+  return { time, log, shard, failures, settle, runFor };
+}
+
+/** Resolves to the error code instead of rejecting. */
+export function orCode<Result>(response: Promise<Result>): Promise<Result | ErrorCode> {
+  return response.catch((error: HighwaterError) => error.code);
 }
 
 export function commitRequest(member: string, generation: number, at: number) {

@@ -9,6 +9,7 @@ import type { ClusterSwarm, CompactedPlan } from '../swarm.ts';
 import { SimChurn } from './churn.ts';
 import { SimGroup } from './group.ts';
 import { KafkaConsumer } from './kafka-consumer.ts';
+import { SimKafkaGroup } from './kafka-group.ts';
 import { KafkaWriter } from './kafka-writer.ts';
 import { Ledger, type OnGuaranteed } from './ledger.ts';
 import { SimOperator } from './operator.ts';
@@ -27,7 +28,7 @@ export class ClusterClients {
   readonly writers: readonly SimWriter[];
   readonly kafkaWriter: KafkaWriter | undefined;
   readonly readers: readonly SimReader[];
-  readonly groups: readonly SimGroup[];
+  readonly groups: readonly (SimGroup | SimKafkaGroup)[];
   readonly operator: SimOperator;
   readonly churn: SimChurn | undefined;
   readonly voters: SimVoters | undefined;
@@ -78,10 +79,12 @@ export class ClusterClients {
       const options = { number: this.readers.length + 1, topic, source, seen, watermark, losses };
       this.readers = [...this.readers, new SimReader(cluster, { ...options, readFrom: 'leader' })];
     }
-    this.groups = swarm.groups.map(
+    const nativeGroups = swarm.groups.map(
       (plan, index) =>
         new SimGroup(cluster, { name: `group-${index + 1}`, plan, topics, watermark }),
     );
+    const kafkaTypes = swarm.hasKafkaGroups ? (['classic', 'consumer'] as const) : [];
+    this.groups = [...nativeGroups, ...kafkaTypes.map((type) => new SimKafkaGroup(cluster, type))];
     this.operator = new SimOperator(cluster, swarm, checkers.deleted);
     this.churn =
       swarm.churn === undefined ? undefined : new SimChurn(cluster, swarm.churn, checkers);

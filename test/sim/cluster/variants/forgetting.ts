@@ -40,7 +40,10 @@ export async function forgetAndRecover(cluster: SimCluster, forgetsMs: number): 
   if (survivor === undefined) throw new Error('every cluster has a controller');
   const { topics, compacted, groups } = cluster.swarm;
   // The first group member causes the internal groups topic to be created.
-  const count = topics.length + (compacted === undefined ? 0 : 1) + Math.min(1, groups.length);
+  const count =
+    topics.length +
+    (compacted === undefined ? 0 : 1) +
+    (groups.length > 0 || cluster.swarm.hasKafkaGroups ? 1 : 0);
   const knowsAll = (): boolean => {
     const image = survivor.running?.controller?.image;
     return image?.topics.size === count && image.brokers.size === cluster.brokers.length;

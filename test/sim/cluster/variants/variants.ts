@@ -1,5 +1,6 @@
 /** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import { kafkaGroupGoals } from '../../goals.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
@@ -12,6 +13,8 @@ import { uncleanElections } from './unclean.ts';
 interface VariantDefinition {
   readonly description: string;
   reshape(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm;
+  /** Situations that a long run of this variant must reach. */
+  readonly goals?: readonly string[];
 }
 
 export const variants = {
@@ -48,12 +51,23 @@ export const variants = {
     description: 'make a leader or the active controller reachable from only one broker',
     reshape: bridgedCuts,
   },
+  'kafka-groups': {
+    description: "add groups that use Kafka's classic and consumer (KIP-848) protocols",
+    // These two fault models may lose committed group state, which the checker does not model.
+    reshape: (swarm) => ({ ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean }),
+    goals: kafkaGroupGoals,
+  },
 } as const satisfies Record<string, VariantDefinition>;
 
 export type Variant = keyof typeof variants;
 
 /** Combined variants are applied in this order. */
 export const variantNames = Object.keys(variants) as readonly Variant[];
+
+export function variantGoals(name: Variant): readonly string[] {
+  const { goals = [] }: VariantDefinition = variants[name];
+  return goals;
+}
 
 /** Deletes records constantly, usually up to the high watermark. All later records must survive. */
 function deletingRecords(swarm: ClusterSwarm): ClusterSwarm {

@@ -1,0 +1,193 @@
+import { describe, expect, it } from 'vitest';
+import type { ClassicJoin } from '../../../../broker/coordinator/group/core/classic.ts';
+import { encodeSubscription } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
+import { joinRequest } from './group-builders.ts';
+import { commitRequest, FakeConnection, key, loadShard, orCode } from './shard-fixture.ts';
+
+function protocols(topic: string, ...names: string[]) {
+  return names.map((name) => ({ name, metadata: encodeSubscription([topic]) }));
+}
+
+async function openShard(batches?: readonly Buffer[]) {
+  const loaded = await loadShard(batches);
+  const { classic } = loaded.shard;
+  return {
+    ...loaded,
+    join: (member: string, overrides: Partial<ClassicJoin> = {}) =>
+      orCode(
+        classic.join('g', {
+          member,
+          isNew: true,
+          instance: '',
+          clientId: '',
+          remoteHost: '',
+          sessionTimeoutMs: 3_000,
+          rebalanceTimeoutMs: 5_000,
+          protocolType: 'consumer',
+          protocols: protocols('a', 'range'),
+          ...overrides,
+        }),
+      ),
+    sync: (member: string, generation: number, ...assignees: string[]) =>
+      orCode(
+        classic
+          .sync('g', {
+            member,
+            generation,
+            assignments: new Map(assignees.map((name) => [name, Buffer.from(`for ${name}`)])),
+          })
+          .then(({ assignment }) => assignment.toString()),
+      ),
+    beat: (member: string, generation: number, instance = '') =>
+      loaded.settle(orCode(classic.heartbeat('g', { member, generation, instance }))),
+  };
+}
+
+const again = { isNew: false };
+
+/** Generation 2, led by the dynamic member x. Member y has the instance ID i. */
+async function stableGroup() {
+  const group = await openShard();
+  const { join, sync, settle } = group;
+  await settle(join('x'));
+  await settle(Promise.all([join('y', { instance: 'i' }), join('x', again)]));
+  expect(await settle(Promise.all([sync('y', 2), sync('x', 2, 'x', 'y')]))).toEqual([
+    'for y',
+    'for x',
+  ]);
+  return group;
+}
+
+describe('classic groups', () => {
+  it('starts a generation when all have rejoined, and lists the members only to the leader', async () => {
+    const { join, beat, settle } = await stableGroup();
+    const third = join('z');
+    expect(await beat('x', 2)).toBe('REBALANCE_IN_PROGRESS');
+    expect(await settle(Promise.all([join('x', again), join('y', again), third]))).toMatchObject([
+      { generation: 3, leader: 'x', members: { length: 3 } },
+      { generation: 3, members: [] },
+      { generation: 3, members: [] },
+    ]);
+    expect(await beat('x', 2)).toBe('STALE_GENERATION');
+  });
+
+  it('chooses the protocol that most members prefer among those that all support', async () => {
+    const { join, settle } = await openShard();
+    const first = { protocols: protocols('a', 'range', 'sticky') };
+    const later = { protocols: protocols('a', 'custom', 'sticky', 'range') };
+    await settle(join('x', first));
+    const [view] = await settle(
+      Promise.all([join('y', later), join('z', later), join('x', { ...first, ...again })]),
+    );
+    expect(view).toMatchObject({ protocol: 'sticky' });
+  });
+
+  it.each<[string, Partial<ClassicJoin>]>([
+    ['INCONSISTENT_GROUP_PROTOCOL', { protocolType: 'connect' }],
+    ['INCONSISTENT_GROUP_PROTOCOL', { protocols: protocols('a', 'sticky') }],
+    ['INVALID_SESSION_TIMEOUT', { sessionTimeoutMs: 1_800_001 }],
+    ['GROUP_MAX_SIZE_REACHED', { protocols: [{ name: 'range', metadata: Buffer.alloc(4 << 20) }] }],
+    ['UNKNOWN_MEMBER', again],
+  ])('rejects a join with %s without disturbing the group', async (code, overrides) => {
+    const { join, beat, settle } = await stableGroup();
+    expect(await settle(join('z', overrides))).toBe(code);
+    expect(await beat('x', 2)).toBeUndefined();
+  });
+
+  it('lets a static member restart without a rebalance, and fences its old process', async () => {
+    const { join, sync, beat, settle } = await stableGroup();
+    expect(await settle(join('y2', { instance: 'i' }))).toMatchObject({ generation: 2 });
+    expect(await settle(sync('y2', 2))).toBe('for y');
+    expect([await beat('x', 2), await beat('y', 2, 'i')]).toEqual([
+      undefined,
+      'FENCED_INSTANCE_ID',
+    ]);
+  });
+
+  it('rebalances when a static member restarts with other topics', async () => {
+    const { join, beat } = await stableGroup();
+    void join('y2', { instance: 'i', protocols: protocols('b', 'range') });
+    expect(await beat('x', 2)).toBe('REBALANCE_IN_PROGRESS');
+  });
+
+  it('removes a dynamic member that misses the rebalance timeout, but keeps a static one', async () => {
+    const { join, beat, settle, runFor } = await stableGroup();
+    const third = join('z');
+    for (let round = 0; round < 3; round++) {
+      await beat('x', 2);
+      await beat('y', 2);
+      await runFor(2_000);
+    }
+    expect(await settle(third)).toMatchObject({
+      leader: 'z',
+      members: [{ member: 'y' }, { member: 'z' }],
+    });
+  });
+
+  it('restarts the rebalance if the leader never sends an assignment', async () => {
+    const { join, sync, beat, settle, runFor } = await stableGroup();
+    await settle(Promise.all([join('x', again), join('y', again)]));
+    const waiting = sync('y', 3);
+    for (let round = 0; round < 3; round++) {
+      await beat('x', 3);
+      await runFor(2_000);
+    }
+    expect([await settle(waiting), await beat('x', 3)]).toEqual([
+      'REBALANCE_IN_PROGRESS',
+      'UNKNOWN_MEMBER',
+    ]);
+  });
+
+  it('keeps its generation and assignments in a failover, and still expires silent members', async () => {
+    const { sync, beat, settle, runFor } = await openShard((await stableGroup()).log.batches);
+    await runFor(2_000);
+    expect(await settle(sync('x', 2))).toBe('for x');
+    await runFor(2_000);
+    expect([await beat('x', 2), await beat('y', 2)]).toEqual([
+      'REBALANCE_IN_PROGRESS',
+      'UNKNOWN_MEMBER',
+    ]);
+  });
+
+  it('finishes a rebalance that a failover interrupted', async () => {
+    const old = await stableGroup();
+    const waiting = old.join('z');
+    await old.runFor(200);
+    old.shard.close();
+    expect(await waiting).toBe('NOT_COORDINATOR');
+    const { join, settle } = await openShard(old.log.batches);
+    const [view] = await settle(Promise.all(['x', 'y', 'z'].map((member) => join(member, again))));
+    expect(view).toMatchObject({ generation: 3, members: { length: 3 } });
+  });
+
+  it('accepts commits until the next generation begins, and again once it is assigned', async () => {
+    const { shard, join, sync, settle } = await stableGroup();
+    const commit = async (generation: number) =>
+      (await settle(shard.commit('g', commitRequest('y', generation, 1))))[0];
+    void join('x', again);
+    expect(await commit(2)).toBeUndefined();
+    await settle(join('y', again));
+    expect([await commit(2), await commit(3)]).toEqual([
+      'STALE_GENERATION',
+      'REBALANCE_IN_PROGRESS',
+    ]);
+    await settle(sync('x', 3));
+    expect(await commit(3)).toBeUndefined();
+  });
+
+  it('changes protocol only while it is empty, and keeps its offsets', async () => {
+    const { shard, join, settle } = await stableGroup();
+    const joinNatively = () => shard.join('g', joinRequest('n', ['a']), new FakeConnection());
+    await settle(shard.commit('g', commitRequest('x', 2, 7)));
+    expect(joinNatively).toThrow('use the classic protocol');
+    await settle(
+      shard.removeMembers('g', [
+        { member: 'x', instance: '' },
+        { member: '', instance: 'i' },
+      ]),
+    );
+    joinNatively();
+    expect(await settle(join('z'))).toBe('INCONSISTENT_GROUP_PROTOCOL');
+    expect(await settle(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
+  });
+});

@@ -1,0 +1,192 @@
+import { describe, expect, it } from 'vitest';
+import {
+  encodeAssignment,
+  encodeSubscription,
+} from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
+import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
+import {
+  consumerGroupDescribeApi,
+  deleteGroupsApi,
+  describeGroupsApi,
+  findCoordinatorApi,
+  joinGroupApi,
+  leaveGroupApi,
+  listGroupsApi,
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
+  syncGroupApi,
+} from '../../../../proto/kafka/messages/groups.ts';
+import type { Encodable, KafkaApi } from '../../../../proto/kafka/schema.ts';
+import { startCluster } from '../../../sim/scenarios/setup.ts';
+
+const { world, cluster, client } = await startCluster(['broker,controller'], 2_000);
+const run = <Result>(pending: Promise<Result>) => world.time.complete(pending, 30_000);
+const { topicId } = await run(
+  client.admin.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1 }),
+);
+await run(client.producer().send({ topic: 'orders', partition: 0, value: 'first' }));
+const kafka = await run(cluster.connectKafka(1));
+const send = <Api extends KafkaApi>(
+  api: Api,
+  version: number,
+  request: Encodable<Api['request']>,
+) => run(kafka.send(api, version, request));
+const fetchFirst = (groupId: string, version = 7) =>
+  send(offsetFetchApi, version, { groupId, topics: [{ name: 'orders', partitionIndexes: [0] }] });
+const fetchedWithoutCoordinator = await fetchFirst('early', 1);
+await send(findCoordinatorApi, 0, { key: 'any' });
+await world.time.advance(2_000);
+
+async function commit(groupId: string, partition: object) {
+  const { topics } = await send(offsetCommitApi, 8, {
+    groupId,
+    topics: [{ name: 'orders', partitions: [partition] }],
+  });
+  return topics[0]?.partitions[0]?.errorCode;
+}
+
+async function joinClassic(groupId: string, protocolType = 'consumer') {
+  const request = {
+    groupId,
+    protocolType,
+    sessionTimeoutMs: 60_000,
+    protocols: [{ name: 'range', metadata: encodeSubscription(['orders']) }],
+  };
+  const { errorCode, memberId } = await send(joinGroupApi, 5, request);
+  expect(errorCode).toBe(kafkaErrors.MEMBER_ID_REQUIRED);
+  const { generationId } = await send(joinGroupApi, 5, { ...request, memberId });
+  const assignment = encodeAssignment([{ topic: 'orders', partitions: [0] }]);
+  await send(syncGroupApi, 3, {
+    groupId,
+    memberId,
+    generationId,
+    assignments: [{ memberId, assignment }],
+  });
+  return memberId;
+}
+
+describe('FindCoordinator', () => {
+  it('gives each key of a batch its own outcome', async () => {
+    const { coordinators } = await send(findCoordinatorApi, 6, { coordinatorKeys: ['a', '', 'a'] });
+    expect(coordinators).toMatchObject([
+      { key: 'a', nodeId: 1, errorCode: 0 },
+      { nodeId: -1, errorCode: kafkaErrors.INVALID_REQUEST },
+    ]);
+  });
+});
+
+describe('Kafka group offsets', () => {
+  it('are never reported as absent while there is no coordinator', () => {
+    expect(fetchedWithoutCoordinator.topics[0]?.partitions).toMatchObject([
+      { errorCode: kafkaErrors.NOT_COORDINATOR },
+    ]);
+  });
+
+  it('are shared with native clients', async () => {
+    await commit('shared', { committedOffset: 1, committedMetadata: 'note' });
+    expect((await fetchFirst('shared')).topics[0]?.partitions).toMatchObject([
+      { committedOffset: 1, committedLeaderEpoch: -1, metadata: 'note' },
+    ]);
+    expect(
+      await run(client.groups.reset('shared', { topic: 'orders', partition: 0, to: 'earliest' })),
+    ).toMatchObject([{ from: 1n }]);
+    const topics = [topicId, '00000000-0000-4000-8000-000000000001'].map((id) => ({
+      topicId: id,
+      partitionIndexes: [0],
+    }));
+    const { groups } = await send(offsetFetchApi, 10, { groups: [{ groupId: 'shared', topics }] });
+    expect(groups[0]?.topics.flatMap(({ partitions }) => partitions)).toMatchObject([
+      { committedOffset: 0 },
+      { errorCode: kafkaErrors.UNKNOWN_TOPIC_ID },
+    ]);
+  });
+
+  it('are cleared by committing a negative offset', async () => {
+    await commit('cleared', { committedOffset: 1 });
+    await commit('cleared', { committedOffset: -2 });
+    expect((await fetchFirst('cleared')).topics[0]?.partitions).toMatchObject([
+      { committedOffset: -1, errorCode: 0 },
+    ]);
+  });
+
+  it('are refused with oversized metadata or for an unknown partition', async () => {
+    expect(await commit('bad', { committedMetadata: 'x'.repeat(4_097) })).toBe(
+      kafkaErrors.OFFSET_METADATA_TOO_LARGE,
+    );
+    expect(await commit('bad', { partitionIndex: -1 })).toBe(
+      kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION,
+    );
+  });
+
+  it('can be changed from outside only after the members have left', async () => {
+    const groupId = 'busy';
+    const deleteOffset = async () =>
+      (await send(offsetDeleteApi, 0, { groupId, topics: [{ name: 'orders', partitions: [{}] }] }))
+        .topics[0]?.partitions[0]?.errorCode;
+    const deleteGroup = async () =>
+      (await send(deleteGroupsApi, 2, { groupsNames: [groupId] })).results[0]?.errorCode;
+    const memberId = await joinClassic(groupId);
+    expect([await commit(groupId, {}), await deleteOffset(), await deleteGroup()]).toEqual([
+      kafkaErrors.UNKNOWN_MEMBER_ID,
+      kafkaErrors.GROUP_SUBSCRIBED_TO_TOPIC,
+      kafkaErrors.NON_EMPTY_GROUP,
+    ]);
+    await send(leaveGroupApi, 0, { groupId, memberId });
+    expect([await commit(groupId, {}), await deleteOffset()]).toEqual([0, 0]);
+    expect((await send(offsetFetchApi, 7, { groupId, topics: null })).topics).toEqual([]);
+    expect([await deleteGroup(), await deleteGroup()]).toEqual([0, kafkaErrors.GROUP_ID_NOT_FOUND]);
+  });
+});
+
+describe('group descriptions', () => {
+  it('show a classic group to native clients, with its assignment and lag', async () => {
+    const member = await joinClassic('classic');
+    expect(await run(client.groups.describe('classic'))).toMatchObject({
+      type: 'classic',
+      state: 'stable',
+      assignor: 'range',
+      members: [{ member, clientId: 'test', held: ['orders/0'] }],
+      partitions: [{ member, lagRecords: 1n }, { member: '' }],
+    });
+    expect(
+      (await send(consumerGroupDescribeApi, 1, { groupIds: ['classic'] })).groups,
+    ).toMatchObject([{ errorCode: kafkaErrors.GROUP_ID_NOT_FOUND }]);
+  });
+
+  it('leave the assignments of other protocol types undecoded', async () => {
+    await joinClassic('workers', 'connect');
+    expect(await run(client.groups.describe('workers'))).toMatchObject({
+      protocolType: 'connect',
+      members: [{ held: [] }],
+      partitions: [],
+    });
+  });
+
+  it('show a native group to old and new Kafka clients', async () => {
+    await run(
+      client
+        .consumer({ group: 'native', topics: ['orders'], from: 'earliest' })
+        [Symbol.asyncIterator]()
+        .next(),
+    );
+    expect(
+      (await send(listGroupsApi, 5, { typesFilter: ['Consumer'], statesFilter: ['STABLE'] }))
+        .groups,
+    ).toMatchObject([{ groupId: 'native', protocolType: 'consumer' }]);
+    const modern = await send(consumerGroupDescribeApi, 1, { groupIds: ['native'] });
+    expect(modern.groups[0]?.members[0]?.assignment.topicPartitions).toEqual([
+      { topicId, topicName: 'orders', partitions: [0, 1] },
+    ]);
+    expect(
+      (await send(describeGroupsApi, 0, { groups: ['native', 'missing'] })).groups,
+    ).toMatchObject([
+      {
+        members: [
+          { memberAssignment: encodeAssignment([{ topic: 'orders', partitions: [0, 1] }]) },
+        ],
+      },
+      { errorCode: 0, groupState: 'Dead' },
+    ]);
+  });
+});
