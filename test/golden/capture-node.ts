@@ -23,15 +23,20 @@ export const wideTopic = 'golden-many';
 export const manyPartitions = 48;
 const recordCount = 60;
 
-/** A node with this directory, on free ports. */
-export async function createNode(directory: string): Promise<ProcessNode> {
+/** A node with this directory, on free ports. With a `controller`, it is a broker in that cluster. */
+export async function createNode(
+  directory: string,
+  controller?: ProcessNode,
+): Promise<ProcessNode> {
   const [listen, peer, http] = await freePorts(3);
+  const id = controller === undefined ? 1 : 2;
   return new ProcessNode({
-    id: 1,
+    id,
     settings: new Map([
-      ['node-id', '1'],
+      ['node-id', String(id)],
+      ['roles', controller === undefined ? 'broker,controller' : 'broker'],
       ['data', directory],
-      ['quorum', `1@127.0.0.1:${peer}`],
+      ['quorum', `1@${controller?.peer ?? `127.0.0.1:${peer}`}`],
       ['listen', `127.0.0.1:${listen}`],
       ['peer-listen', `127.0.0.1:${peer}`],
       ['http-listen', `127.0.0.1:${http}`],

@@ -1,0 +1,116 @@
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../../../../proto/kafka/messages/admin.ts';
+import { leaderRateSetting } from '../../../../../proto/model/broker-settings.ts';
+import { maxInt64 } from '../../../../../proto/model/setting.ts';
+import { type AdminFixture, adminFixture, errorName } from './admin-fixture.ts';
+
+let admin: AdminFixture;
+beforeAll(async () => {
+  admin = await adminFixture();
+});
+
+const orders = { resourceType: 2, resourceName: 'orders' };
+const broker = (resourceName: string) => ({ resourceType: 4, resourceName });
+const [set, remove, append, subtract] = [0, 1, 2, 3];
+
+async function settingsOf(resource: typeof orders, ...configurationKeys: string[]) {
+  const { results } = await admin.send(describeConfigsApi, {
+    resources: [{ ...resource, configurationKeys }],
+    includeSynonyms: true,
+  });
+  return results[0]?.configs ?? [];
+}
+
+async function edit(resource: typeof orders, configOperation: number, name: string, value = '') {
+  const { responses } = await admin.send(incrementalAlterConfigsApi, {
+    resources: [{ ...resource, configs: [{ name, value, configOperation }] }],
+  });
+  return errorName(responses[0]);
+}
+
+async function replace(config: Record<string, string | null>, validateOnly = false) {
+  const configs = Object.entries(config).map(([name, value]) => ({ name, value }));
+  return (await admin.send(alterConfigsApi, { resources: [{ ...orders, configs }], validateOnly }))
+    .responses[0];
+}
+
+describe('topic settings', () => {
+  beforeEach(() => replace({}));
+
+  it("keep Kafka's largest value as it was written, and list the default as a synonym", async () => {
+    await edit(orders, set, 'retention.ms', maxInt64);
+    const synonyms = [
+      { name: 'retention.ms', source: 1 },
+      { name: 'log.retention.ms', value: '604800000', source: 5 },
+    ];
+    expect(await settingsOf(orders, 'retention.ms')).toMatchObject([
+      { value: maxInt64, configSource: 1, synonyms },
+    ]);
+  });
+
+  it('are all replaced by AlterConfigs, unless it only validates', async () => {
+    await replace({ 'retention.ms': '5' });
+    await replace({ 'cleanup.policy': 'compact, delete' });
+    await replace({ 'retention.bytes': '5' }, true);
+    const explicit = (await settingsOf(orders)).filter(({ configSource }) => configSource === 1);
+    expect(explicit).toMatchObject([{ name: 'cleanup.policy', value: 'compact,delete' }]);
+  });
+
+  it('can be written back exactly as they were described', async () => {
+    const described = Object.fromEntries(
+      (await settingsOf(orders)).map(({ name, value }) => [name, value]),
+    );
+    expect(await replace(described)).toMatchObject({ errorCode: 0, errorMessage: null });
+  });
+
+  it('support appending and subtracting for lists only', async () => {
+    await edit(orders, append, 'cleanup.policy', 'compact');
+    expect(await settingsOf(orders, 'cleanup.policy')).toMatchObject([{ value: 'delete,compact' }]);
+    await edit(orders, subtract, 'cleanup.policy', 'delete');
+    expect(await settingsOf(orders, 'cleanup.policy')).toMatchObject([{ value: 'compact' }]);
+    expect(await edit(orders, append, 'retention.ms', '1')).toBe('INVALID_CONFIG');
+  });
+
+  it.each([
+    [{ 'compression.type': 'lz4' }, 'Set the compression in the producer'],
+    [{ 'unclean.leader.election.enable': 'true' }, 'unclean.recovery=longest'],
+    [{ 'flush.ms': '10', flush: 'os' }, 'needs flush=ack'],
+    [{ 'retention.ms': '9223372036854775808' }, 'expected an integer'],
+    [{ 'leader.replication.throttled.replicas': '0:1,'.repeat(1000) }, 'expected at most 2048'],
+  ])('are refused with a reason if they cannot be honoured (%#)', async (config, reason) => {
+    const response = await replace(config);
+    expect(errorName(response)).toBe('INVALID_CONFIG');
+    expect(response?.errorMessage).toContain(reason);
+  });
+});
+
+describe('broker settings', () => {
+  it("prefer a broker's own value to the one for all brokers", async () => {
+    await edit(broker(''), set, leaderRateSetting, '100');
+    await edit(broker('1'), set, leaderRateSetting, '200');
+    expect(await settingsOf(broker('1'), leaderRateSetting)).toMatchObject([
+      { value: '200', configSource: 2 },
+    ]);
+    await edit(broker('1'), remove, leaderRateSetting);
+    expect(await settingsOf(broker('1'), leaderRateSetting)).toMatchObject([
+      { value: '100', configSource: 3 },
+    ]);
+    expect(await settingsOf(broker(''))).toMatchObject([{ name: leaderRateSetting }]);
+  });
+
+  it('include the read-only names that tools look for', async () => {
+    expect(await settingsOf(broker('1'), 'default.replication.factor', 'broker.id')).toMatchObject([
+      { value: '3', readOnly: true },
+      { value: '1', readOnly: true },
+    ]);
+    expect(await edit(broker('1'), set, 'default.replication.factor', '2')).toBe('INVALID_CONFIG');
+  });
+
+  it.each(['0', '9', 'one'])('cannot be set for broker "%s"', async (name) => {
+    expect(await edit(broker(name), set, leaderRateSetting, '1')).toBe('INVALID_REQUEST');
+  });
+});
