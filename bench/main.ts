@@ -12,6 +12,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
     (await import('./controller-failover/bench.ts')).controllerFailoverBench,
   failover: async () => (await import('./failover/bench.ts')).failoverBench,
   latency: async () => (await import('./latency/bench.ts')).latencyBench,
+  locks: async () => (await import('./locks/bench.ts')).locksBench,
   log: async () => (await import('./log/bench.ts')).logBench,
   metadata: async () => (await import('./metadata/bench.ts')).metadataBench,
   partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,

@@ -1,4 +1,5 @@
 /** The client: owns the connections and metadata for one cluster, and everything that uses them. */
+
 import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
@@ -17,6 +18,10 @@ import { observeConnector } from './connection/observed-connector.ts';
 import { ReachabilityMonitor } from './connection/reachability-monitor.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/consumer-options.ts';
+import type { Lock } from './lock/lock.ts';
+import { LockAdmin, type LockHolder } from './lock/lock-admin.ts';
+import { LockManager, type LockOptions } from './lock/lock-manager.ts';
+import { LockRouter } from './lock/lock-router.ts';
 import { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import { Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
@@ -78,6 +83,9 @@ export class Client implements AsyncDisposable {
   readonly groups: GroupAdmin;
   /** Lists, describes and aborts transactions. */
   readonly transactions: TransactionAdmin;
+  /** Lists, describes and forcibly releases locks. */
+  readonly locks: LockAdmin;
+  readonly #lockManager: LockManager;
   readonly #context: ClientContext;
   /** Open producers, consumers and readers, which are closed with the client. */
   readonly #resources = new Set<{ close(): Promise<void> }>();
@@ -108,6 +116,9 @@ export class Client implements AsyncDisposable {
     };
     this.groups = new GroupAdmin(this.#context);
     this.transactions = new TransactionAdmin(this.#context);
+    const lockRouter = new LockRouter(this.#context);
+    this.locks = new LockAdmin(this.#context, lockRouter);
+    this.#lockManager = new LockManager(this.#context, lockRouter);
     this.admin = createAdmin(this.#context);
   }
 
@@ -188,6 +199,36 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * Acquires a lock, waiting behind those who asked first. It is renewed until it is released or the
+   * client is closed. Locks are not reentrant: a second call waits for the first.
+   *
+   * @example
+   * await using lock = await hw.lock('indexer');
+   * await lock.fence('index');
+   * await producer.send({ topic: 'index', value }, { guard: lock });
+   */
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return this.#lockManager.acquire(name, options);
+  }
+
+  /** Like {@link lock}, but resolves to undefined if the lock has a holder or waiters. */
+  tryLock(name: string, options: LockOptions = {}): Promise<Lock | undefined> {
+    return this.#lockManager.tryAcquire(name, options);
+  }
+
+  /**
+   * Yields a lock's holder, or undefined while it has none: at once, and then after each change. It
+   * may skip short-lived holders, but never goes back to an earlier one. It ends when the signal
+   * aborts or the client is closed.
+   */
+  watchLock(
+    name: string,
+    options: { readonly signal?: AbortSignal } = {},
+  ): AsyncGenerator<LockHolder | undefined> {
+    return this.#lockManager.watch(name, options);
+  }
+
+  /**
    * Returns this client's default session or, given a token from {@link Session.token}, a new
    * session that continues from it. Pass that session to producers and readers.
    */
@@ -214,6 +255,8 @@ export class Client implements AsyncDisposable {
     await Promise.all(consumers.map((resource) => resource.close()));
     this.#isClosed = true;
     await Promise.all(Array.from(this.#resources, (resource) => resource.close()));
+    // Locks go last, because they may guard the writes that were just flushed.
+    await this.#lockManager.close();
     this.#context.metadata.close();
     await this.#context.channels.close();
   }

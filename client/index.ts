@@ -12,6 +12,7 @@ export {
   type HighwaterErrorOptions,
 } from '../proto/model/errors.ts';
 export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
+export type { LockGuard } from '../proto/model/locks.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
 export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
 export type { UserInfo } from '../proto/model/users.ts';
@@ -96,6 +97,15 @@ export type {
 } from './consumer/handler-runner.ts';
 export type { TransformHandler, TransformOptions } from './consumer/transform.ts';
 export { NonRetriableError } from './errors.ts';
+export type { FencedPartition, Lock } from './lock/lock.ts';
+export type {
+  LockAdmin,
+  LockClaimInfo,
+  LockHolder,
+  LockInfo,
+  LockSummary,
+} from './lock/lock-admin.ts';
+export type { LockOptions } from './lock/lock-manager.ts';
 export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
 export type {

@@ -2,6 +2,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import type { LockCoordinator } from '../coordinator/lock/lock-coordinator.ts';
 import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
@@ -14,6 +15,8 @@ import { GroupApi } from './group/group-api.ts';
 import { MembershipApi } from './group/membership-api.ts';
 import type { HostedPartitions } from './hosted-partitions.ts';
 import { BatchInspector, type InspectionWorker } from './inspect/batch-inspector.ts';
+import { GuardVerifier } from './lock/guard-verifier.ts';
+import { LockApi } from './lock/lock-api.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';
 import { RoutingApi } from './metadata/routing-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
@@ -32,6 +35,7 @@ export interface BrokerApi {
   readonly routing: RoutingApi;
   readonly groups: GroupApi;
   readonly transactions: TransactionApi;
+  readonly locks: LockApi;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
@@ -46,6 +50,7 @@ export interface BrokerApiOptions
   readonly controller: ControllerGateway;
   readonly leaders: LeaderGateway;
   readonly calls: BrokerCalls;
+  readonly lockCoordinator: LockCoordinator;
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
   readonly coordinator: GroupCoordinator;
@@ -64,13 +69,17 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const fetch = new FetchApi(dependencies);
   const transactions = new TransactionApi(dependencies);
   produce.addCheck((candidate) => transactions.checkAppend(candidate));
+  const offsets = new OffsetsApi(dependencies);
+  const guards = new GuardVerifier(dependencies);
+  produce.addCheck((candidate) => guards.check(candidate));
   const admin = new AdminApi(dependencies);
   return {
     admission,
     produce,
     fetch,
     plain: new PlainRecordsApi({ ...dependencies, produce, fetch }),
-    offsets: new OffsetsApi(dependencies),
+    offsets,
+    locks: new LockApi({ ...dependencies, offsets, guards }),
     metadata: new MetadataApi(dependencies),
     groups: new GroupApi(dependencies),
     transactions,

@@ -27,7 +27,7 @@ export interface PartitionRef extends TopicRef {
 export const noTopicId = '' as TopicId;
 
 export interface HostedTopic
-  extends Partial<Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne'>> {
+  extends Partial<Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock'>> {
   readonly topicId: TopicId;
   readonly name: string;
   /** The topic's `max.message.bytes`. */
@@ -67,10 +67,15 @@ export function hostedPartitions(
           failure: explainMissing(nodeId, image(), ref, replicas() !== undefined),
         };
       const { topicId, name, settings } = topic;
-      const { maxMessageBytes: maxBatchBytes, usesLogAppendTime, kafkaAcksOne } = settings;
+      const {
+        maxMessageBytes: maxBatchBytes,
+        usesLogAppendTime,
+        kafkaAcksOne,
+        guardLock,
+      } = settings;
       return {
         kind: 'hosted',
-        topic: { topicId, name, maxBatchBytes, usesLogAppendTime, kafkaAcksOne },
+        topic: { topicId, name, maxBatchBytes, usesLogAppendTime, kafkaAcksOne, guardLock },
         replica,
       };
     },

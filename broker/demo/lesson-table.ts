@@ -30,6 +30,11 @@ export const lessons: readonly LazyLesson[] = [
     load: async () => (await import('./lessons/split-brain.ts')).splitBrainLesson,
   },
   {
+    name: 'fencing',
+    summary: 'A paused lock holder corrupts a log, unless its writes carry a fencing token.',
+    load: async () => (await import('./lessons/fencing.ts')).fencingLesson,
+  },
+  {
     name: 'controller',
     summary: 'A standby replaces a failed controller; acks=all writes continue without a quorum.',
     load: async () => (await import('./lessons/controller.ts')).controllerLesson,

@@ -19,6 +19,11 @@ import {
   createGroupCoordinator,
   type GroupCoordinator,
 } from '../coordinator/group/group-coordinator.ts';
+import type { LockState } from '../coordinator/lock/core/lock-table.ts';
+import {
+  createLockCoordinator,
+  type LockCoordinator,
+} from '../coordinator/lock/lock-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
@@ -75,6 +80,7 @@ export class BrokerRole {
   #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
   #transactions: TransactionCoordinator | undefined;
+  #locks: LockCoordinator | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -136,6 +142,11 @@ export class BrokerRole {
 
   replicas(): Iterable<PartitionDriver> {
     return this.#replicaManager?.replicas() ?? [];
+  }
+
+  /** The locks that this broker coordinates. */
+  *locks(): Iterable<LockState> {
+    for (const shard of this.#locks?.readyShards() ?? []) yield* shard.peekAll();
   }
 
   /** The consumer groups that this broker coordinates. */
@@ -216,6 +227,11 @@ export class BrokerRole {
       watchImage: (listener) => this.metadata.watch(listener),
       createTopic: (topic) => controller.createInternalTopic(topic),
     };
+    this.#locks = createLockCoordinator({
+      ...shared,
+      brokerLeaseMs: this.#options.sessionMs,
+      counters: this.traffic.locks,
+    });
     this.#groups = createGroupCoordinator({
       ...shared,
       offsetsRetentionMs,
@@ -234,7 +250,11 @@ export class BrokerRole {
       maxEpoch: machine.maxProducerEpoch,
       hangingCheckMs: machine.hangingCheckMs,
     });
-    return { coordinator: this.#groups, transactions: this.#transactions };
+    return {
+      lockCoordinator: this.#locks,
+      coordinator: this.#groups,
+      transactions: this.#transactions,
+    };
   }
 
   /** Starts registration and metadata updates. Call it once the listeners are bound. */
@@ -264,6 +284,7 @@ export class BrokerRole {
   close(): void {
     this.#groups?.close();
     this.#transactions?.close();
+    this.#locks?.close();
     this.#replicaManager?.stop();
     this.#runtime.close();
     this.metadata.close();

@@ -124,6 +124,26 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/access.ts')).quotaDeleteCommand,
   },
   {
+    name: 'lock list',
+    summary: 'List the locks that have a holder or waiters.',
+    load: async () => (await import('../../client/cli/commands/lock.ts')).lockListCommand,
+  },
+  {
+    name: 'lock describe',
+    summary: 'Show the holder of a lock and its queue.',
+    load: async () => (await import('../../client/cli/commands/lock.ts')).lockDescribeCommand,
+  },
+  {
+    name: 'lock release',
+    summary: 'Take a lock from its holder and pass it to the next waiter.',
+    load: async () => (await import('../../client/cli/commands/lock.ts')).lockReleaseCommand,
+  },
+  {
+    name: 'lock run',
+    summary: 'Run a command only while holding a lock.',
+    load: async () => (await import('../../client/cli/commands/lock.ts')).lockRunCommand,
+  },
+  {
     name: 'cluster describe',
     summary: 'Show the brokers, the voters and the health of all partitions.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterDescribeCommand,

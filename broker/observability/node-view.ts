@@ -3,6 +3,7 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
+import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
@@ -32,6 +33,7 @@ interface ObservedBroker {
   readonly replicaManager: ReplicaManager | undefined;
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
+  locks(): Iterable<LockState>;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
     readonly term: number;
@@ -76,6 +78,8 @@ export interface NodeView {
   watchImages(listener: (image: MetadataImage) => void): void;
   replicas(): Iterable<Partition>;
   replica(topicId: TopicId, partition: PartitionNumber): Partition | undefined;
+  /** The locks that this node coordinates. */
+  locks(): Iterable<LockState>;
   /** The consumer groups that this node coordinates. */
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
@@ -121,6 +125,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     },
     replicas: () => broker?.replicaManager?.replicas() ?? [],
     replica: (topicId, partition) => broker?.replicaManager?.find(topicId, partition),
+    locks: () => broker?.locks() ?? [],
     groups: () => broker?.groups() ?? [],
     transactions: () => broker?.transactions(),
     maintenance: () => broker?.replicaManager?.maintenance,

@@ -7,6 +7,7 @@ import { Empty, Loading, Page, Pill } from './components/layout.tsx';
 import { AccessPage } from './pages/access.tsx';
 import { BrokerPage, BrokersPage } from './pages/brokers.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
+import { LockPage, LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PartitionPage } from './pages/partition.tsx';
 import { TimelinePage } from './pages/timeline.tsx';
@@ -28,6 +29,7 @@ const sections = [
     kinds: ['groups'],
     icon: 'M8 3h6v5H8zM2 15h6v4H2zM14 15h6v4h-6zM11 8v3M5 15v-4h12v4',
   },
+  { label: 'Locks', kinds: ['locks'], icon: 'M4 10h14v9H4zM7 10V7a4 4 0 0 1 8 0v3M11 13v3' },
   { label: 'Brokers', kinds: ['brokers'], icon: 'M3 3h16v6H3zM3 13h16v6H3zM6 6h1M6 16h1' },
   { label: 'Access', kinds: ['access'], icon: 'M11 2l7 3v6c0 4-3 7-7 9-4-2-7-5-7-9V5zM8 11l2 2 4-4' },
 { label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
@@ -56,6 +58,8 @@ function RoutedPage() {
       return <PartitionPage topic={name} partition={Number(detail)} />;
     case 'groups':
       return name === '' ? <GroupsPage /> : <GroupPage group={name} />;
+    case 'locks':
+      return name === '' ? <LocksPage /> : <LockPage name={name} />;
     case 'brokers':
       return name === '' ? <BrokersPage /> : <BrokerPage id={Number(name)} />;
     case 'access':

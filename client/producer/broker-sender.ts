@@ -352,6 +352,7 @@ function toPartitionWrite(
     records: [],
     expectedOffset: batch.plan.expectedOffset,
     transactionalId: batch.sequence?.transactionalId,
+    guard: batch.plan.guard,
   };
 }
 

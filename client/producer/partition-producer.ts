@@ -5,10 +5,12 @@
  * Invariant: the partition's slot in `openBatches` holds an open batch or nothing. Whenever the
  * queue may have closed a batch, `#clearClosedBatch` runs before any callback.
  */
+
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError, type HighwaterErrorOptions } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { batchChunkBytes } from '../../proto/records/record-writer.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
@@ -333,6 +335,7 @@ export class PartitionProducer {
  */
 export class OpenBatch extends BatchBuilder {
   readonly acks: Acks;
+  readonly guard: LockGuard | undefined;
   readonly deadlineMs: number;
   /** The group that waits for the last record, if any. */
   #group: GroupWaiter | undefined;
@@ -348,6 +351,7 @@ export class OpenBatch extends BatchBuilder {
       allocator: plan.allocator,
     });
     this.acks = plan.acks;
+    this.guard = plan.guard;
     this.deadlineMs = plan.deadlineMs;
     this.#waiters = plan.waiters;
     this.partition = partition;

@@ -1,7 +1,9 @@
 /** Records and send options as users pass them, and their validation. */
+
 import { isUint8Array } from 'node:util/types';
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import {
   headerPair,
   isHeaderList,
@@ -59,6 +61,12 @@ export interface SendOptions {
    */
   readonly acks?: Acks;
   /**
+   * A {@link Lock}, or its name and token. The write fails with `LOCK_LOST` once a later holder has
+   * fenced the topic or written to the partition. Implies `acks: 'all'`.
+   * @defaultValue no guard
+   */
+  readonly guard?: LockGuard;
+  /**
    * Rejects the call with `CANCELLED`. Records that are already in a batch may still be written.
    */
   readonly signal?: AbortSignal;
@@ -92,9 +100,9 @@ const recordNames: Readonly<Record<keyof ProducerRecord, true>> = {
 };
 /** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
 const optionNames = {
-  send: { acks: true, signal: true },
-  sendBatch: { acks: true, signal: true, atomic: true, expectedOffset: true },
-  writer: { acks: true },
+  send: { acks: true, guard: true, signal: true },
+  sendBatch: { acks: true, guard: true, signal: true, atomic: true, expectedOffset: true },
+  writer: { acks: true, guard: true },
 } as const;
 
 /** Validates the options of a call and returns its acknowledgement level. */
@@ -105,7 +113,9 @@ export function resolveAcks(
 ): Acks {
   if (options === undefined) return defaultAcks;
   rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
-  const { acks } = options;
+  const { acks, guard } = options;
+  if (guard !== undefined)
+    return validateChoice<Acks>(acks ?? 'all', ['all'], 'with a guard, acks');
   return acks === undefined ? defaultAcks : validateChoice(acks, acksLevels, 'acks');
 }
 

@@ -5,7 +5,9 @@
 
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import type { ClientContext } from '../client-context.ts';
+import { resolveGuard } from '../lock/lock.ts';
 import type { Tracing } from '../tracing.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
@@ -145,11 +147,13 @@ export class Producer implements AsyncDisposable {
     try {
       this.#validate(record, signal);
       const acks = resolveAcks(options, this.#settings.acks, 'send');
-      const result = this.#accumulator.tryAppend(record, acks);
+      const guard = resolveGuard(this.#context, options?.guard);
+      const result = this.#accumulator.tryAppend(record, acks, guard);
       if (typeof result === 'string') {
         this.#accumulator.defer(
           {
             acks,
+            guard,
             validate: () => (signal?.aborted === true ? abortError(signal) : undefined),
             onAppended: ({ open, index }) => {
               started = open.batch;
@@ -190,6 +194,7 @@ export class Producer implements AsyncDisposable {
 
   #sendBatch(records: readonly ProducerRecord[], options: SendBatchOptions): Promise<SentBatch> {
     const acks = resolveAcks(options, this.#settings.acks, 'sendBatch');
+    const guard = resolveGuard(this.#context, options.guard);
     const group = new SendBatchWaiter(records.length);
     const { signal, expectedOffset } = options;
     const expected = expectedOffset === undefined ? undefined : validateOffset(expectedOffset);
@@ -212,6 +217,7 @@ export class Producer implements AsyncDisposable {
       this.#accumulator.appendAll({
         records,
         acks,
+        guard,
         atomic: isAtomic ? { expectedOffset: expected } : undefined,
         validate: (record) =>
           signal?.aborted === true
@@ -230,7 +236,7 @@ export class Producer implements AsyncDisposable {
 
   #sendAcrossPartitions(
     records: readonly ProducerRecord[],
-    { acks, signal }: SendOptions,
+    { acks, guard, signal }: SendOptions,
   ): Promise<SentBatch> {
     if (acks !== 'all')
       throw invalidRequest(`an atomic batch across partitions needs acks "all", not "${acks}"`);
@@ -239,7 +245,7 @@ export class Producer implements AsyncDisposable {
     const sent = this.#atomicBatches.run((transaction) => {
       throwIfAborted(signal);
       started = { lastError: undefined };
-      return transaction.sendBatch(records);
+      return transaction.sendBatch(records, guard && { guard });
     });
     return signal === undefined ? sent : raceAbort(sent, signal, () => started);
   }
@@ -296,12 +302,17 @@ export class Producer implements AsyncDisposable {
   }
 
   /** Creates a {@link BulkWriter}, which streams many records without a promise for each. */
-  writer(options: Pick<SendOptions, 'acks'> = {}): BulkWriter {
+  writer(options: Pick<SendOptions, 'acks' | 'guard'> = {}): BulkWriter {
     return new BulkWriter(
       {
         clock: this.#context.runtime.clock,
         append: (record, acks, group) =>
-          this.#appendForGroup(this.#tracing?.propagate(record) ?? record, acks, group),
+          this.#appendForGroup(
+            this.#tracing?.propagate(record) ?? record,
+            acks,
+            group,
+            resolveGuard(this.#context, options.guard),
+          ),
         flush: () => this.flush(),
       },
       resolveAcks(options, this.#settings.acks, 'writer'),
@@ -382,9 +393,10 @@ export class Producer implements AsyncDisposable {
     record: ProducerRecord,
     acks: Acks,
     group: GroupWaiter,
+    guard: LockGuard | undefined,
   ): Promise<void> | undefined {
     this.#validate(record, undefined);
-    const result = this.#accumulator.tryAppend(record, acks);
+    const result = this.#accumulator.tryAppend(record, acks, guard);
     if (typeof result !== 'string') {
       result.open.addGroupWaiter(result.index, group);
       return undefined;
@@ -392,6 +404,7 @@ export class Producer implements AsyncDisposable {
     this.#accumulator.defer(
       {
         acks,
+        guard,
         validate: () => undefined,
         onAppended: ({ open, index }) => open.addGroupWaiter(index, group),
         onFailed: (error) => group.onFailed(error, 1),

@@ -9,9 +9,11 @@
  * 3. The backlog is drained in time slices, so that full batches are sent and responses are handled
  *    while a large `sendBatch` is appended.
  */
+
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -45,7 +47,7 @@ import type { ProducerTopics, TopicPartitioner } from './topic-partitioner.ts';
 type BacklogReason = 'needs-metadata' | 'full';
 
 /** What all records of a batch have in common. */
-type DeliveryTerms = Pick<PendingBatch['plan'], 'acks' | 'deadlineMs'>;
+type DeliveryTerms = Pick<PendingBatch['plan'], 'acks' | 'guard' | 'deadlineMs'>;
 type NewBatch = DeliveryTerms & Pick<PendingBatch['plan'], 'isExclusive' | 'expectedOffset'>;
 
 /** At most about a millisecond of work, for both large and small records. */
@@ -110,13 +112,13 @@ export class RecordAccumulator {
   }
 
   /** Appends a record if it need not wait. Otherwise, pass the returned reason to `defer`. */
-  tryAppend(record: ProducerRecord, acks: Acks): AppendResult | BacklogReason {
+  tryAppend(record: ProducerRecord, acks: Acks, guard?: LockGuard): AppendResult | BacklogReason {
     if (!this.#canAppendNow) return 'full';
     if (this.#backlog.pendingLookup(record) !== undefined) return 'needs-metadata';
     const topic = this.#topics.find(record);
     if (topic === undefined) return 'needs-metadata';
     const deadlineMs = this.#deadlineMs();
-    return this.#append(topic, record, { acks, deadlineMs }, this.#wallMs());
+    return this.#append(topic, record, { acks, guard, deadlineMs }, this.#wallMs());
   }
 
   /** Appends records in order after the backlog, over several ticks if there are many. */
@@ -231,13 +233,13 @@ export class RecordAccumulator {
       if (error !== undefined) throw error;
       this.#spend(1, estimateRecordBytes(first));
       const topic = this.#resolveTopic(entry, first);
-      const { acks, wallMs } = send;
+      const { acks, guard, wallMs } = send;
       if (topic === undefined) {
         // No limit check: the record only moves within the backlog.
         const single = { ...send, records: [first], deadlineMs };
         return this.#awaitMetadata(first, { send: single, next: 0, bytes });
       }
-      const appended = this.#append(topic, first, { acks, deadlineMs }, wallMs);
+      const appended = this.#append(topic, first, { acks, guard, deadlineMs }, wallMs);
       entry.next += this.#extend(topic, appended.open, entry);
       send.onAppended(appended);
     } catch (caught) {
@@ -248,7 +250,7 @@ export class RecordAccumulator {
   /** Appends all records of an entry to one exclusive batch, unless they need a lookup. */
   #appendAtomic(entry: BacklogEntry, first: ProducerRecord, plan: Omit<NewBatch, 'acks'>): void {
     const { send } = entry;
-    const { records, acks, wallMs } = send;
+    const { records, acks, guard, wallMs } = send;
     try {
       const error = send.validate(first);
       if (error !== undefined) throw error;
@@ -261,7 +263,7 @@ export class RecordAccumulator {
         throw invalidRequest(
           'all records of a batch with expectedOffset must have the same topic and partition',
         );
-      const appended = this.#startBatch(partition, records, { acks, ...plan }, wallMs);
+      const appended = this.#startBatch(partition, records, { acks, guard, ...plan }, wallMs);
       this.#spend(records.length, appended.open.byteLength);
       send.onAppended(appended);
     } catch (caught) {
@@ -291,8 +293,8 @@ export class RecordAccumulator {
       partition.updateSizeEstimate(open.batch);
       topic.onBatchClosed(number);
     }
-    const { acks, deadlineMs } = terms;
-    const plan = { acks, deadlineMs, isExclusive, expectedOffset: undefined };
+    const { acks, guard, deadlineMs } = terms;
+    const plan = { acks, guard, deadlineMs, isExclusive, expectedOffset: undefined };
     return this.#startBatch(partition, [record], plan, wallMs);
   }
 
@@ -327,7 +329,7 @@ export class RecordAccumulator {
   #startBatch(
     partition: PartitionProducer,
     records: readonly ProducerRecord[],
-    { acks, deadlineMs, isExclusive, expectedOffset }: NewBatch,
+    { acks, guard, deadlineMs, isExclusive, expectedOffset }: NewBatch,
     wallMs: number,
   ): AppendResult {
     const expectedBytes = Math.max(batchHeaderBytes, partition.expectedBytes);
@@ -336,6 +338,7 @@ export class RecordAccumulator {
     );
     const open = partition.begin({
       acks,
+      guard,
       deadlineMs,
       waiters: new BatchWaiters(),
       isExclusive,
@@ -406,8 +409,12 @@ function canShareBatch(
   deliveryTimeoutMs: number,
 ): boolean {
   const apartMs = Math.abs(terms.deadlineMs - batch.deadlineMs);
+  const isSameGuard =
+    batch.guard?.token === terms.guard?.token && batch.guard?.name === terms.guard?.name;
   // Negated, because two infinite deadlines differ by NaN.
-  return batch.acks === terms.acks && !(apartMs > deliveryTimeoutMs * deadlineTolerance);
+  return (
+    batch.acks === terms.acks && isSameGuard && !(apartMs > deliveryTimeoutMs * deadlineTolerance)
+  );
 }
 
 /** Brokers may reject a whole batch for one future timestamp, so such a record gets its own. */

@@ -4,8 +4,10 @@
  *
  * Invariant: no record overtakes one that was sent to the same partition earlier.
  */
+
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
@@ -23,6 +25,7 @@ export interface AppendResult {
 /** Connects backlogged records to the call that sent them. */
 export interface SendCallbacks {
   readonly acks: Acks;
+  readonly guard?: LockGuard | undefined;
   /** Returns an error if the record is invalid or the call was aborted. */
   validate(record: ProducerRecord): HighwaterError | undefined;
   onAppended(result: AppendResult): void;

@@ -4,6 +4,7 @@ import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { RecordFor, Topic, TypedRecord } from '../typed/topic.ts';
 import { invalidRequest } from '../validation.ts';
 import type { SentBatch } from './batch-waiters.ts';
+import type { SendOptions } from './producer-record.ts';
 import type { Receipt } from './receipt.ts';
 
 /** The producer pipeline that writes transactional batches. */
@@ -45,19 +46,23 @@ export class Transaction {
   }
 
   /** Sends one record. It resolves when the record is replicated, but readers see it only after the commit. */
-  send<T extends string | Topic = string>(record: RecordFor<T>): Promise<Receipt> {
+  send<T extends string | Topic = string>(
+    record: RecordFor<T>,
+    options?: Pick<SendOptions, 'guard'>,
+  ): Promise<Receipt> {
     return this.#isSealed
       ? Promise.reject(endedError())
-      : this.#track(this.#writer.send<T>(record));
+      : this.#track(this.#writer.send<T>(record, options));
   }
 
   /** Sends many records with one promise. Do not modify them until it settles. */
   sendBatch<Topics extends readonly (string | Topic)[] | [] = string[]>(
     records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
+    options?: Pick<SendOptions, 'guard'>,
   ): Promise<SentBatch> {
     return this.#isSealed
       ? Promise.reject(endedError())
-      : this.#track(this.#writer.sendBatch<Topics>(records));
+      : this.#track(this.#writer.sendBatch<Topics>(records, options));
   }
 
   /**

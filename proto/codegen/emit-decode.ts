@@ -83,6 +83,7 @@ function initialValue(field: Field): string {
   if (field.type === 'string')
     return parseAnnotations(field).brand === undefined ? `''` : `'' as ${elementType(field)}`;
   if (field.type === 'bytes') return 'noBytes';
+  if (parseAnnotations(field).isBigint) return '0n';
   return parseAnnotations(field).brand === undefined ? '0' : `0 as ${elementType(field)}`;
 }
 
@@ -156,6 +157,7 @@ function readValue(field: Field): string {
 function readScalar(field: Field): string {
   if (field.resolvedType instanceof Enum)
     return `${field.resolvedType.name}.fromWire(reader.int32())`;
+  if (parseAnnotations(field).isBigint) return 'readBigint(reader)';
   let read = `reader.${field.type}()`;
   if (isVarint64(field.type)) read = `readVarint64(reader, '${field.type}', '${field.name}')`;
   if (otherInt64Types.has(field.type)) read = `toSafeInteger(${read}, '${field.name}')`;

@@ -9,6 +9,7 @@ import {
   isPackable,
   isVarint64,
   type MessageLayout,
+  parseAnnotations,
   wireType,
 } from './type-mapping.ts';
 
@@ -73,19 +74,21 @@ function isSet(field: Field, accessor: string): string {
   if (field.resolvedType instanceof Enum) return `${accessor} !== 'unspecified'`;
   if (field.type === 'bool') return accessor;
   if (field.type === 'string' || field.type === 'bytes') return `${accessor}.length > 0`;
-  return `${accessor} !== 0`;
+  return `${accessor} !== ${parseAnnotations(field).isBigint ? '0n' : '0'}`;
 }
 
 interface FieldShape {
   readonly id: number;
   readonly type: string;
   readonly resolvedType: Field['resolvedType'];
+  readonly isBigint?: boolean;
 }
 
 const shape = (field: Field): FieldShape => ({
   id: field.id,
   type: field.type,
   resolvedType: field.resolvedType,
+  isBigint: parseAnnotations(field).isBigint,
 });
 const tag = (id: number, wire: number): number => ((id << 3) | wire) >>> 0;
 
@@ -97,6 +100,7 @@ function encodeValue(field: FieldShape, value: string): string {
     return `writer.uint32(${tag(field.id, 0)}).int32(${field.resolvedType.name}.toWire(${value}))`;
   }
   const head = `writer.uint32(${tag(field.id, wireType(field.type))})`;
+  if (field.isBigint) return `writeBigint(${head}, ${value})`;
   if (isVarint64(field.type)) return `writeVarint64(${head}, '${field.type}', ${value})`;
   return `${head}.${field.type}(${value})`;
 }

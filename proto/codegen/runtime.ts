@@ -83,6 +83,20 @@ export function writeVarint64(writer: Writer, kind: 'int64' | 'uint64', value: n
   return value >= 0 && value <= 0xffff_ffff ? writer.uint32(value) : writer[kind](value);
 }
 
+/** Reads a uint64 field that is annotated `@bigint`. */
+export function readBigint(reader: Reader): bigint {
+  const { high, low } = reader.uint64();
+  return (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
+}
+
+export function writeBigint(writer: Writer, value: bigint): Writer {
+  return writer.uint64({
+    high: Number(value >> 32n),
+    low: Number(value & 0xffff_ffffn),
+    unsigned: true,
+  });
+}
+
 /** Applies a brand's constructor to an untrusted value. */
 export function applyBrand<In, Out>(make: (value: In) => Out, value: In, field: string): Out {
   try {

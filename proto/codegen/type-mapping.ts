@@ -44,11 +44,14 @@ export const brands: Readonly<Record<string, 'ids' | 'offset'>> = {
   ProducerEpoch: 'offset',
 };
 
-/** The annotations in a field's comment: `@Brand`, `@max(N)` and `@parts`. The rest is `prose`. */
+/** The annotations in a field's comment: `@Brand`, `@bigint`, `@max(N)` and `@parts`. */
 interface FieldAnnotations {
   readonly brand: string | undefined;
   readonly max: number | undefined;
   readonly isParts: boolean;
+  /** A singular uint64 that needs all 64 bits. */
+  readonly isBigint: boolean;
+  /** The comment without its annotations. */
   readonly prose: string | undefined;
 }
 
@@ -57,9 +60,11 @@ export function parseAnnotations(field: Field): FieldAnnotations {
   let brand: string | undefined;
   let max: number | undefined;
   let isParts = false;
+  let isBigint = false;
   for (const [, word, argument] of comment.matchAll(/@(\w+)(?:\((\d+)\))?/g)) {
     if (word === 'max') max = Number(argument);
     else if (word === 'parts') isParts = true;
+    else if (word === 'bigint' && field.type === 'uint64' && !field.repeated) isBigint = true;
     else if (word !== undefined && Object.hasOwn(brands, word)) brand = word;
     else
       throw new Error(
@@ -67,7 +72,7 @@ export function parseAnnotations(field: Field): FieldAnnotations {
       );
   }
   const prose = comment.replace(/\s*@\w+(\(\d+\))?/g, '').trim();
-  return { brand, max, isParts, prose: prose === '' ? undefined : prose };
+  return { brand, max, isParts, isBigint, prose: prose === '' ? undefined : prose };
 }
 
 /** A message's fields, grouped by how they are encoded. */
@@ -97,6 +102,7 @@ export function isPackable(field: Field): boolean {
 /** The type of one element: a message, an enum, a brand or a scalar. */
 export function elementType(field: Field): string {
   if (field.resolvedType !== null) return field.resolvedType.name;
+  if (parseAnnotations(field).isBigint) return 'bigint';
   return parseAnnotations(field).brand ?? scalarType(field.type);
 }
 

@@ -296,3 +296,29 @@ export interface UserView {
 }
 /** An entry of /api/quotas. */
 export type QuotaView = Quota;
+
+/** A client that holds or waits for a lock. */
+export interface LockClaimView {
+  readonly value: string;
+  readonly principal: string;
+  readonly clientId: string;
+  readonly ttlMs: number;
+  readonly sinceMs: number;
+}
+
+export interface LockRow {
+  readonly name: string;
+  readonly holder: (LockClaimView & { readonly token: string }) | null;
+  readonly waiterCount: number;
+}
+
+/** The response of `/api/locks`: the first of `count` matching locks. */
+export interface LocksResponse {
+  readonly count: number;
+  readonly locks: readonly LockRow[];
+}
+
+/** The response of `/api/lock`. */
+export interface LockView extends Pick<LockRow, 'holder'> {
+  readonly waiters: readonly LockClaimView[];
+}

@@ -267,6 +267,19 @@ export const errorTable = {
     'UNAVAILABLE',
     'The coordinator is still loading its log, or is waiting for another instance of the same static member.',
   ),
+  // Locks
+  LOCK_LOST: permanent(
+    'FAILED_PRECONDITION',
+    'The token does not belong to the current holder of the lock: it expired, was released or was never granted.',
+  ),
+  GUARD_REQUIRED: permanent(
+    'FAILED_PRECONDITION',
+    'The topic accepts only writes that are guarded by the lock in its guard.lock setting.',
+  ),
+  LOCK_LIMIT_EXCEEDED: permanent(
+    'RESOURCE_EXHAUSTED',
+    'The lock has too many waiters, or its coordinator has too many locks.',
+  ),
   // Controllers and membership
   NOT_CONTROLLER: transient('UNAVAILABLE', 'This controller is not the active one.'),
   CONTROLLER_NOT_AVAILABLE: transient('UNAVAILABLE', 'No active controller can be reached.'),

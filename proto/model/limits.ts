@@ -131,6 +131,20 @@ export const limits = {
   /** Memory of the writes that wait for verification on a node. Further ones fail with OVERLOADED. */
   maxUnverifiedWriteBytes: 128 * MiB,
 
+  // Locks
+
+  /** The range of a lock's TTL. A shorter one would not survive an ordinary pause. */
+  minLockTtlMs: 1_000,
+  maxLockTtlMs: 3_600_000,
+  /** The value that a lock's holder shows to watchers. */
+  maxLockValueBytes: 1 * KiB,
+  /** Waiters per lock. Further ones fail with LOCK_LIMIT_EXCEEDED. */
+  maxLockWaiters: 1_000,
+  /** Holders and waiters per partition of `__locks`. Further ones fail with LOCK_LIMIT_EXCEEDED. */
+  maxLockClaimsPerShard: 12_500,
+  /** Locks in one renewal request or one page of a listing. */
+  maxLocksPerMessage: 1_000,
+
   // Peer links
 
   /** Payload of one frame between nodes. Fits a maximum-size batch plus coalesced ones. */

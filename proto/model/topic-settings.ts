@@ -158,6 +158,12 @@ export const topicSettings: readonly SettingDefinition[] = [
     default: '0.5',
     description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
+  {
+    name: 'guard.lock',
+    type: { kind: 'text', pattern: /^[!-~]{0,249}$/, expected: 'a lock name, or empty' },
+    default: '',
+    description: 'If set, the topic refuses every write that is not guarded by this lock.',
+  },
 ];
 
 /** The parsed settings of one topic. */
@@ -190,6 +196,8 @@ export interface TopicSettings {
   readonly minDirtyRatio: number;
   readonly deleteRetentionMs: number;
   readonly minCompactionLagMs: number;
+  /** The lock that must guard every write, if any. */
+  readonly guardLock: string | undefined;
 }
 
 /** Every setting that a topic may have. */
@@ -269,6 +277,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     minDirtyRatio: number('min.cleanable.dirty.ratio'),
     deleteRetentionMs: number('delete.retention.ms'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
+    guardLock: text('guard.lock') || undefined,
   };
 }
 

@@ -53,6 +53,17 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     return page;
   }
 
+  it('lists locks, and releases one to its waiter', async () => {
+    await using holder = await client.lock('jobs/indexer', { value: 'blue' });
+    const waiter = client.lock(holder.name, { value: 'green' });
+    const page = await open('locks');
+    await page.getByRole('link', { name: holder.name }).click();
+    await expectText(page, 'main', /blue.*Waiters.*green/);
+    await act(page, 'Release lock', {});
+    await using next = await waiter;
+    await expectText(page, 'main', `Holder of token ${next.token}`);
+  });
+
   it('creates, writes to, changes and deletes a topic', async () => {
     const page = await open('topics');
     await expectText(page, '[data-row="orders"]', /in sync3390[\d.]+ kB/);

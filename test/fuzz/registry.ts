@@ -24,6 +24,7 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
     (await import('./targets/stored-files.ts')).transactionMarkerTarget,
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
+  'lock-records': async () => (await import('./targets/messages.ts')).lockRecordsTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
   'consumer-protocol': async () =>
     (await import('./targets/consumer-protocol.ts')).consumerProtocolTarget,

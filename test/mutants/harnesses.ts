@@ -167,6 +167,13 @@ export const harnesses: readonly Harness[] = [
     ),
   },
   {
+    name: 'lock-simulator',
+    areas: ['lock'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateCluster(seed, { variants: ['locks'] })),
+    ),
+  },
+  {
     name: 'cluster-simulator',
     areas: ['replication', 'election', 'controller', 'raft'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>

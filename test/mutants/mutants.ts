@@ -9,6 +9,7 @@ import { electionMutants } from './patches/election.ts';
 import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
+import { lockMutants } from './patches/lock.ts';
 import { producerMutants } from './patches/producer.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...leaseMutants,
   ...groupMutants,
   ...kafkaGroupMutants,
+  ...lockMutants,
   ...producerMutants,
   ...storageMutants,
 ];

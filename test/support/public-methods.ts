@@ -2,6 +2,7 @@
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
+import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { transactionService } from '../../proto/generated/highwater/v1/transaction.ts';
@@ -13,6 +14,7 @@ const services = [
   adminService,
   fetchService,
   groupService,
+  lockService,
   metadataService,
   produceService,
   transactionService,

@@ -6,6 +6,15 @@ import { expect, it } from 'vitest';
 const folder = fileURLToPath(new URL('../../docs/examples/', import.meta.url));
 
 it.each([
+  [
+    'singleton-worker.ts',
+    [
+      'a leads from invoice 1',
+      'b leads from invoice 4',
+      'a lost the lock',
+      '1 pen, 2 ink, 3 pad, 4 cup, 5 tea',
+    ],
+  ],
   ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
   ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
   ['integrations/nestjs.ts', ['billed ann for 2 pen']],

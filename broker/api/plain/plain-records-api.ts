@@ -93,7 +93,11 @@ export class PlainRecordsApi {
       context,
       'write',
       request.partitions,
-      ({ data }) => 'records' in data,
+      // The leader trusts forwarded writes, so one with a forbidden guard must fail on this broker.
+      ({ data, guard }) =>
+        'records' in data &&
+        (guard === undefined ||
+          this.#options.admission.allows(context, 'write', { kind: 'lock', name: guard.name })),
     );
     const { nodeId, produce, leaders } = this.#options;
     if (routes.size === 1 && routes.has(nodeId)) return produce.produce(context, request);

@@ -32,6 +32,7 @@ import {
 } from '../hosted-partitions.ts';
 import { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
+import { authorizeLock } from '../lock/guard-verifier.ts';
 import {
   type ClientStream,
   createFailure,
@@ -291,6 +292,7 @@ export class ProduceApi {
     const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
+    if (write.guard !== undefined) authorizeLock(admission, plan.writer, 'write', write.guard.name);
     checkNotInternal(topic.name);
     const epochFailure = checkLeaderEpoch(partitions, write, replica);
     if (epochFailure !== undefined) return epochFailure;

@@ -1,5 +1,6 @@
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
 import type { PartitionRef } from '../hosted-partitions.ts';
@@ -34,6 +35,8 @@ export interface PartitionWrite extends PartitionRef {
   readonly transactionalId?: string | undefined;
   /** True if the client must have added the partition to its transaction itself (TV1). */
   readonly verifyOnly?: boolean | undefined;
+  /** If set, the write fails once a later holder of the lock has reached the partition. */
+  readonly guard?: LockGuard | undefined;
 }
 
 export interface PlainRecord {

@@ -11,7 +11,7 @@ import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
-import { crc32c } from '../../../proto/records/crc32c.ts';
+import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
@@ -43,7 +43,7 @@ export interface CoordinatorOptions {
 /** The part that differs between coordinators. */
 export interface CoordinatorDefinition<Shard> {
   readonly topic: InternalTopic;
-  createShard(options: ShardOptions): Shard;
+  createShard(options: ShardOptions, partition: PartitionNumber): Shard;
   /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
   /** Called after all shards have ticked. */
@@ -87,7 +87,7 @@ export function internalTopic(
 
 /** The partition of an internal topic that owns `key`, such as a group name. */
 export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
-  return partitionNumber(crc32c(Buffer.from(key)) % topic.partitions.size);
+  return shardOfKey(key, topic.partitions.size);
 }
 
 export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>> {
@@ -119,19 +119,32 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   async find(key: string): Promise<CoordinatorAddress> {
     this.#checkRegistered();
     if (this.#topic() === undefined) await this.#createTopic();
-    const address = this.#leaderAddress(key);
+    const address = this.#leaderAddress(this.#partitionOf(key));
     if (address === undefined) throw this.#noLeader();
     return address;
   }
 
+  /** Like `find`, for every partition in order. A partition without a leader is undefined. */
+  async findAll(): Promise<(CoordinatorAddress | undefined)[]> {
+    this.#checkRegistered();
+    if (this.#topic() === undefined) await this.#createTopic();
+    const length = this.#topic()?.partitions.size;
+    if (length === undefined) throw this.#noLeader();
+    return Array.from({ length }, (_, index) => this.#leaderAddress(partitionNumber(index)));
+  }
+
   /** Returns the shard for `key`. Throws COORDINATOR_LOADING, or NOT_COORDINATOR with a hint. */
   shardFor(key: string): Shard {
+    return this.shardAt(this.#partitionOf(key), `"${key}"`);
+  }
+
+  /** Like `shardFor`, by partition. `subject` names what the client asked for, in errors. */
+  shardAt(partition: PartitionNumber, subject = `shard ${partition}`): Shard {
     const topic = this.#topic();
     if (topic === undefined) {
       const message = `this broker's metadata has no ${this.#definition.topic.name} topic yet`;
       throw new HighwaterError('NOT_COORDINATOR', message);
     }
-    const partition = coordinatorPartition(key, topic);
     const replica = this.#options.replicas()?.find(topic.topicId, partition);
     if (replica !== undefined) this.#reconcile(replica);
     const shard = replica && this.#shards.get(replica)?.shard;
@@ -140,22 +153,14 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     // A replica that has yet to apply the metadata is about to lead. One that stepped down is not.
     if (state?.leader === this.#options.nodeId && (replica?.leaderEpoch ?? -1) < state.leaderEpoch)
       throw coordinatorLoading();
-    const address = this.#leaderAddress(key);
-    throw new HighwaterError('NOT_COORDINATOR', `this broker is not the coordinator for "${key}"`, {
-      facts:
-        address === undefined ? {} : { leader: address.nodeId, address: formatHostPort(address) },
-    });
-  }
-
-  /** Returns the shard of one partition of the internal topic. Throws NOT_COORDINATOR if there is none here. */
-  shardAt(partition: PartitionNumber): Shard {
-    const topic = this.#topic();
-    const replica = topic && this.#options.replicas()?.find(topic.topicId, partition);
-    const shard = replica && this.#shards.get(replica)?.shard;
-    if (shard !== undefined) return shard;
+    const address = this.#leaderAddress(partition);
     throw new HighwaterError(
       'NOT_COORDINATOR',
-      `this broker does not lead ${this.#definition.topic.name}/${partition}`,
+      `this broker is not the coordinator for ${subject}`,
+      {
+        facts:
+          address === undefined ? {} : { leader: address.nodeId, address: formatHostPort(address) },
+      },
     );
   }
 
@@ -211,9 +216,12 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     return new HighwaterError('LEADER_NOT_AVAILABLE', message);
   }
 
-  #leaderAddress(key: string): CoordinatorAddress | undefined {
-    const topic = this.#topic();
-    const leader = topic?.partitions.get(coordinatorPartition(key, topic))?.leader;
+  #partitionOf(key: string): PartitionNumber {
+    return shardOfKey(key, this.#topic()?.partitions.size ?? this.#definition.topic.partitions);
+  }
+
+  #leaderAddress(partition: PartitionNumber): CoordinatorAddress | undefined {
+    const leader = this.#topic()?.partitions.get(partition)?.leader;
     const broker = leader === undefined ? undefined : this.#options.image().brokers.get(leader);
     return broker && { nodeId: broker.nodeId, host: broker.host, port: broker.port };
   }
@@ -287,15 +295,18 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
 
   #load(replica: Partition, epoch: LeaderEpoch): void {
     const { clock, logger } = this.#options;
-    const shard = this.#definition.createShard({
-      log: new PartitionCoordinatorLog(replica, epoch, clock),
-      clock,
-      skipsUnknownRecords: !supportsFeature(
-        this.#options.image().featureLevel,
-        'strictCoordinatorLogs',
-      ),
-      onFailed: (code) => this.#reloadLater(replica, shard, code),
-    });
+    const shard = this.#definition.createShard(
+      {
+        log: new PartitionCoordinatorLog(replica, epoch, clock),
+        clock,
+        skipsUnknownRecords: !supportsFeature(
+          this.#options.image().featureLevel,
+          'strictCoordinatorLogs',
+        ),
+        onFailed: (code) => this.#reloadLater(replica, shard, code),
+      },
+      replica.partition,
+    );
     this.#shards.set(replica, { epoch, shard });
     shard.load().then(
       () => {

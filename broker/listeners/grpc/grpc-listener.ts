@@ -17,6 +17,7 @@ import type {
 import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
 import { registerFetchService } from './fetch-service.ts';
 import { registerGroupService } from './group-service.ts';
+import { registerLockService } from './lock-service.ts';
 import { type BrokerIdentity, MethodRouter } from './method-router.ts';
 import { registerProduceService } from './produce-service.ts';
 import { registerTransactionService } from './transaction-service.ts';
@@ -32,6 +33,7 @@ export function registerGrpcServices(
   registerGroupService(router, api);
   registerTransactionService(router, api);
   registerMetadataService(router, api);
+  registerLockService(router, api);
   registerAdminService(router, api);
 }
 

@@ -55,7 +55,16 @@ function decodeRequest(request: wire.ProduceRequest): ProduceRequest {
     const { topicId, topic, partition, leaderEpoch, transactionalId, expectedOffset } = write;
     const data = decodeData(write, payload, start, declaredBytes);
     start += write.batchBytes;
-    return { topicId, topic, partition, leaderEpoch, transactionalId, expectedOffset, data };
+    return {
+      topicId,
+      topic,
+      partition,
+      leaderEpoch,
+      transactionalId,
+      expectedOffset,
+      guard: write.guard,
+      data,
+    };
   });
   const timeoutMs = request.timeoutMs || defaultTimeoutMs;
   return {

@@ -59,6 +59,7 @@ const commonCodes: CodeTable = {
   UNSUPPORTED_COMPRESSION: 'UNSUPPORTED_COMPRESSION_TYPE',
   RECORD_TOO_LARGE: 'MESSAGE_TOO_LARGE',
   MESSAGE_TOO_LARGE: 'MESSAGE_TOO_LARGE',
+  GUARD_REQUIRED: 'INVALID_RECORD',
 };
 
 /** A request can need permissions on several resources, and the code names the one that failed. */

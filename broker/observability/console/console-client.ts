@@ -2,7 +2,13 @@
  * The subset of the client API that the web console needs. The real client satisfies it
  * structurally and `broker/main` supplies one, so this layer does not depend on `client/`.
  */
-import type { GroupView, ReassignmentView, SettingView } from '../../../proto/console/messages.ts';
+import type {
+  GroupView,
+  LockClaimView,
+  LockView,
+  ReassignmentView,
+  SettingView,
+} from '../../../proto/console/messages.ts';
 import type { Acl } from '../../../proto/model/acls.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Quota, QuotaLimits } from '../../../proto/model/quotas.ts';
@@ -31,6 +37,16 @@ export interface ConsoleClient {
     addPartitions(name: string, partitions: number, options: ConsoleCallOptions): Promise<void>;
     deleteTopic(name: string, options: ConsoleCallOptions): Promise<void>;
     drain(node: number, options: ConsoleCallOptions & { undo?: boolean }): Promise<unknown>;
+  };
+  readonly locks: {
+    list(
+      options: ConsoleCallOptions,
+    ): Promise<readonly (ConsoleLock & { readonly waiterCount: number })[]>;
+    describe(
+      name: string,
+      options: ConsoleCallOptions,
+    ): Promise<ConsoleLock & Pick<LockView, 'waiters'>>;
+    release(holder: { name: string; token: bigint }, options: ConsoleCallOptions): Promise<void>;
   };
   readonly groups: {
     delete(group: string, options: ConsoleCallOptions): Promise<void>;
@@ -118,4 +134,9 @@ interface ConsoleBatch {
   /** The requested offsets, `to` exclusive. The batch may also hold records outside this range. */
   readonly place: { readonly from: Offset; readonly to: Offset | undefined };
   cursor(): RecordCursor;
+}
+
+export interface ConsoleLock {
+  readonly name: string;
+  readonly holder: (LockClaimView & { readonly token: bigint }) | undefined;
 }

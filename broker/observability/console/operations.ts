@@ -15,6 +15,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { quotaLimitNames } from '../../../proto/model/quotas.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleRecord } from './console-client.ts';
 import { toGroupView } from './group-pages.ts';
+import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
 import {
   deadLetterPrefix,
   deadLetterSource,
@@ -45,6 +46,8 @@ export const queries: Readonly<Record<string, Operation>> = {
   reassignments: ({ admin }, _fields, limits) => admin.reassignments(limits),
   group: async ({ groups }, fields, limits) =>
     toGroupView(await groups.describe(fields.required('group'), limits)),
+  locks: listLocks,
+  lock: describeLock,
   value: async (client, fields, { signal }) =>
     (await readRecord(client, fields, signal)).value() ?? Buffer.alloc(0),
 };
@@ -103,6 +106,7 @@ export const actions: Readonly<Record<string, Operation>> = {
   'preview-reset': resetGroup(true),
   'reset-group': resetGroup(false),
   'delete-group': ({ groups }, fields, limits) => groups.delete(fields.required('group'), limits),
+  'release-lock': releaseLock,
   drain: ({ admin }, fields, limits) => admin.drain(fields.integer('node'), limits),
   'undo-drain': ({ admin }, fields, limits) =>
     admin.drain(fields.integer('node'), { ...limits, undo: true }),

@@ -44,6 +44,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);
   addTransactionMetrics(registry, node);
+  addLockMetrics(registry, node);
   addProcessMetrics(registry);
   return registry;
 }
@@ -247,4 +248,34 @@ function* hostedPartitionHealth(
       isUnderMinIsr: isr.length < partitionMinIsr(topic, partition),
     };
   }
+}
+
+function addLockMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const locks = registry.oncePerScrape(() => [...node.locks()]);
+  const counters = node.traffic.locks;
+  registry.gauge(
+    'highwater_locks_held',
+    'Held locks that this node coordinates.',
+    () => locks().filter(({ holder }) => holder !== undefined).length,
+  );
+  registry.gauge(
+    'highwater_lock_waiters',
+    'Clients waiting for the locks that this node coordinates.',
+    () => locks().reduce((sum, { waiters }) => sum + waiters.size, 0),
+  );
+  registry.counter(
+    'highwater_lock_grants_total',
+    'Locks granted by this node.',
+    () => counters.grants,
+  );
+  registry.counter(
+    'highwater_lock_expirations_total',
+    'Locks taken from a holder that did not renew them in time.',
+    () => counters.expirations,
+  );
+  registry.counter(
+    'highwater_lock_refused_writes_total',
+    'Batches refused because their guard was stale or missing.',
+    () => counters.refusedWrites,
+  );
 }

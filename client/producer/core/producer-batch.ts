@@ -6,9 +6,11 @@
  *    or copied with a new sequence.
  * 2. `mayBeWritten` never returns to false.
  */
+
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -44,6 +46,7 @@ export interface BatchPlan<Waiters> {
   /** Accepts no records after its initial ones, as for an atomic or conditional write. */
   readonly isExclusive: boolean;
   readonly expectedOffset: Offset | undefined;
+  readonly guard?: LockGuard | undefined;
 }
 
 /**

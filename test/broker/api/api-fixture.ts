@@ -58,6 +58,7 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
     transactions: undefined as never,
     storage: () => undefined,
     settings: [],
+    lockCoordinator: undefined as never,
     random: new SeededRandom(1),
     leaders: undefined as never,
     calls: new BrokerCalls({

@@ -1,7 +1,10 @@
+import { startLockWorkload } from './locks.ts';
 import type { StartWorkload, WorkloadContext, WorkloadReport } from './optional-workload.ts';
 
 /** The optional workloads, keyed by their `--workloads` name. */
-export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {};
+export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {
+  locks: startLockWorkload,
+};
 
 /** Starts the named workloads, and returns a function that finishes them all. */
 export async function startWorkloads(

@@ -16,8 +16,11 @@ import { type FieldOverride, sampleMessage } from '../targets/sample-messages.ts
 /** The topics that fuzzed requests may modify or delete. */
 export const topicNames = ['one', 'two', 'three'];
 export const groupNames = ['red', 'green'];
-/** Excludes `flush`: without flushes, a full power loss needs an operator to recover from. */
-const settable = topicSettings.filter(({ name }) => name !== 'flush');
+/**
+ * Excludes `flush`, because without flushes a full power loss needs an operator to recover from, and
+ * `guard.lock`, which would refuse all later writes.
+ */
+const settable = topicSettings.filter(({ name }) => name !== 'flush' && name !== 'guard.lock');
 const members = ['anna', 'bert'];
 
 /** Chooses plausible field values. One field in twelve gets a random boundary value instead. */
@@ -36,6 +39,9 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Field
     member: () => oneOf(random, ['', ...members]),
     instance: () => maybe(oneOf(random, members)),
     assignor: () => null,
+    claim_id: () => oneOf(random, members),
+    ttl_ms: () => oneOf(random, [0, 1_000, 10_000]),
+    guard: () => maybe({ name: topic, token: random.below(4) }),
     session_timeout_ms: () => oneOf(random, [0, 1_000, 10_000]),
     address: () => `host-${node()}:9093`,
     node_id: node,

@@ -6,6 +6,8 @@ import {
   decodeGroupRecord,
   encodeGroupRecord,
 } from '../../../broker/coordinator/group/record-codec.ts';
+import { claimRemoval, type LockRecord } from '../../../broker/coordinator/lock/core/lock-table.ts';
+import { lockMachine } from '../../../broker/coordinator/lock/lock-machine.ts';
 import {
   decodeTransactionRecord,
   encodeTransactionRecord,
@@ -163,6 +165,46 @@ export const transactionRecordsTarget: FuzzTarget = {
       input,
     ),
 };
+
+export const lockRecordsTarget: FuzzTarget = {
+  name: 'lock-records',
+  async seeds() {
+    const claim = {
+      name: 'indexer',
+      claimId: 'a',
+      ttlMs: 1_000,
+      value: 'v',
+      principal: 'p',
+      clientId: 'c',
+    };
+    const records: LockRecord[] = [
+      { kind: 'claim', token: 2n ** 63n, ...claim },
+      claimRemoval(claim),
+      { kind: 'counter', lastToken: 8n },
+      lockMachine.noOp,
+    ];
+    return records.map(encodeLockRecord);
+  },
+  check(input) {
+    const decode = (bytes: Buffer) => {
+      const end = 3 + 256 * (bytes[1] ?? 0) + (bytes[2] ?? 0);
+      return lockMachine.decode(
+        bytes.subarray(3, end),
+        bytes[0] === 0 ? null : bytes.subarray(end),
+      );
+    };
+    checkDecoder({ decode, encode: encodeLockRecord }, input);
+  },
+};
+
+/** The first byte distinguishes a tombstone from an empty value. */
+function encodeLockRecord(record: LockRecord): Buffer {
+  const { key, value } = lockMachine.encode(record);
+  return Buffer.concat([
+    Buffer.of(value === null ? 0 : 1, key.length >> 8),
+    joinKeyValue(key, value ?? Buffer.alloc(0)),
+  ]);
+}
 
 function joinKeyValue(key: Buffer, value: Buffer): Buffer {
   return Buffer.concat([Buffer.of(key.length), key, value]);

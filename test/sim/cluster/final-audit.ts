@@ -8,6 +8,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import { guardedTopic } from '../../support/locks/contender.ts';
 import { type DerivedState, DerivedStateChecker } from '../checkers/derived-state.ts';
 import { Violation } from '../world.ts';
 import type { ClusterClients } from './clients/cluster-clients.ts';
@@ -34,7 +35,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
   // If any partition is halted, writes to the others may still be in flight.
   const isHalted = cluster.partitions().some(({ state }) => cluster.hasHalted(state));
   for (const { topic, state } of cluster.partitions()) {
-    if (topic.isInternal) continue;
+    if (topic.isInternal || topic.name === guardedTopic) continue;
     const sent = clients.ledgerFor(topic);
     if (sent === undefined && !isHalted)
       throw new Violation('audit', `topic ${topic.name} has an ID that no client created`);

@@ -8,7 +8,7 @@ import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
-import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
+import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
@@ -92,9 +92,12 @@ export class SimCluster {
   }
 
   /** Creates the clock, randomness and network of a new client host. */
-  clientRuntime(name: string): ClientRuntime {
+  clientRuntime(
+    name: string,
+    skew?: VirtualClockOptions,
+  ): ClientRuntime & { readonly clock: VirtualClock } {
     const random: Machine['random'] = this.world.random.fork(name);
-    const clock = this.world.time.clockFor(name);
+    const clock = this.world.time.clockFor(name, skew);
     this.#clientClocks.set(name, clock);
     return { clock, random, connector: this.rpc.host(name, clock).connector };
   }

@@ -12,6 +12,7 @@ import { nothingLeftOut, type Reduction, reduceSwarm } from './reduction.ts';
 import { SimCluster } from './sim-cluster.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './swarm.ts';
 import { forgetAndRecover } from './variants/forgetting.ts';
+import { SimLocks } from './variants/locks.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './variants/lost-quorum.ts';
 import { UncleanOperator } from './variants/unclean.ts';
 import { type Variant, variantNames, variants } from './variants/variants.ts';
@@ -46,6 +47,8 @@ export async function simulateCluster(
   try {
     for (const node of cluster.nodes) node.start();
     await world.time.complete(clients.start(), bootstrapTimeoutMs);
+    const locks = swarm.usesLocks ? new SimLocks(cluster) : undefined;
+    if (locks !== undefined) await world.time.complete(locks.start(), bootstrapTimeoutMs);
     const faults = new ClusterFaults(cluster, reduction.faults);
     void faults.run();
     if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
@@ -53,6 +56,7 @@ export async function simulateCluster(
     if (unclean === undefined) await world.time.advance(faultsMs(swarm));
     else await world.time.complete(unclean.run(), uncleanMs);
     faults.heal();
+    locks?.stop();
     void unclean?.electWhereHalted();
     if (swarm.losesQuorum === true) await loseAndRecoverQuorum(cluster);
     if (world.reached.has('quorum recovered')) await addLostVoters(cluster);
@@ -65,6 +69,7 @@ export async function simulateCluster(
       world.reached.has('shutdown-timed-out') || world.reached.has('shutdown-without-controller');
     if (swarm.isOnlyDelayed && !hadIncompleteShutdown) clients.ledger.guaranteeAllLevels();
     await auditReplicas(cluster, clients);
+    if (locks !== undefined) await locks.audit();
     if (seed % stabilityCheckEvery === 0 && !world.reached.has(halted)) await expectStable(cluster);
   } catch (caught) {
     violation = caught instanceof Violation ? caught.message : formatError(caught);

@@ -3,7 +3,7 @@ import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, ch
 import { type NodeId, type PartitionNumber, type ProducerId, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type LeaderEpoch, type Offset, type ProducerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, producerEpoch as makeProducerEpoch } from '../../../model/offset.ts';
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
-import { Acks, Failure } from '../../highwater/v1/common.ts';
+import { Acks, Failure, LockGuard } from '../../highwater/v1/common.ts';
 
 export interface ProduceRequest {
   /** Chosen by the client and echoed in the response. */
@@ -74,6 +74,9 @@ export interface PartitionWrite {
   readonly leaderEpoch?: LeaderEpoch | undefined;
   /** Required for a batch with the transactional attribute. See TransactionService. */
   readonly transactionalId?: string | undefined;
+  /** Fails the write with LOCK_LOST if a later holder of the lock has fenced or written to the
+   * partition. Needs ACKS_ALL, and feature level 2: older brokers ignore this field. */
+  readonly guard?: LockGuard | undefined;
 }
 
 export const PartitionWrite = {
@@ -86,6 +89,7 @@ export const PartitionWrite = {
     if (message.expectedOffset !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.expectedOffset);
     if (message.leaderEpoch !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.leaderEpoch);
     if (message.transactionalId !== undefined) writer.uint32(82).string(message.transactionalId);
+    if (message.guard !== undefined) LockGuard.write(message.guard, writer.uint32(98).fork()).ldelim();
     return writer;
   },
   encode(message: PartitionWrite): readonly Uint8Array[] {
@@ -100,6 +104,7 @@ export const PartitionWrite = {
     let expectedOffset_: Offset | undefined = undefined;
     let leaderEpoch_: LeaderEpoch | undefined = undefined;
     let transactionalId_: string | undefined = undefined;
+    let guard_: LockGuard | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -111,11 +116,12 @@ export const PartitionWrite = {
         case 48: expectedOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'expected_offset'), 'expected_offset'); break;
         case 56: leaderEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'leader_epoch'), 'leader_epoch'); break;
         case 82: transactionalId_ = countValue(reader.string()); break;
+        case 98: guard_ = LockGuard.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, batchBytes: batchBytes_, records: records_, expectedOffset: expectedOffset_, leaderEpoch: leaderEpoch_, transactionalId: transactionalId_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, batchBytes: batchBytes_, records: records_, expectedOffset: expectedOffset_, leaderEpoch: leaderEpoch_, transactionalId: transactionalId_, guard: guard_ };
   },
   decode(bytes: Uint8Array): PartitionWrite {
     return decodeMessage('PartitionWrite', bytes, (reader) => PartitionWrite.read(reader, reader.len));

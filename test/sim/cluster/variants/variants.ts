@@ -6,6 +6,7 @@ import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
+import { withLocks } from './locks.ts';
 import { beyondBudget } from './over-budget.ts';
 import { skippingChanges } from './skipping.ts';
 import { uncleanElections } from './unclean.ts';
@@ -56,6 +57,17 @@ export const variants = {
     // These two fault models may lose committed group state, which the checker does not model.
     reshape: (swarm) => ({ ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean }),
     goals: kafkaGroupGoals,
+  },
+  locks: {
+    description: 'add clients that compete for a lock, pause, and write with stale tokens',
+    reshape: withLocks,
+    goals: [
+      'lock fenced',
+      'lock written',
+      'lock refused',
+      'lock expired',
+      'lock held across a failover',
+    ],
   },
 } as const satisfies Record<string, VariantDefinition>;
 

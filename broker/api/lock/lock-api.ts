@@ -1,0 +1,182 @@
+/** Lock operations: validation, authorization and routing to the lock's shard. */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import type { PartitionNumber } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
+import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
+import {
+  type ClaimRequest,
+  type LockDescription,
+  type LockPage,
+  LockShard,
+  type LockWait,
+} from '../../coordinator/lock/lock-shard.ts';
+import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
+import { type Admission, checkClientName } from '../admission.ts';
+import { OffsetsApi } from '../fetch/offsets-api.ts';
+import { type HostedPartitions, type PartitionRef, withLeaderHint } from '../hosted-partitions.ts';
+import type { MetadataSource } from '../metadata-source.ts';
+import {
+  errorToFailure,
+  type Failure,
+  failureToError,
+  type RequestContext,
+  responseDeadline,
+} from '../request.ts';
+import { authorizeLock, GuardVerifier } from './guard-verifier.ts';
+
+interface LockApiOptions {
+  readonly admission: Admission;
+  readonly clock: Clock;
+  readonly metadata: MetadataSource;
+  readonly partitions: HostedPartitions;
+  readonly offsets: OffsetsApi;
+  readonly guards: GuardVerifier;
+  readonly lockCoordinator: LockCoordinator;
+}
+
+type Renewal = ClaimRef & LockGuard;
+
+export class LockApi {
+  readonly #options: LockApiOptions;
+
+  constructor(options: LockApiOptions) {
+    this.#options = options;
+  }
+
+  /** The coordinator of each shard. Needs no permission, because it reveals only broker addresses. */
+  async findCoordinators(): Promise<(CoordinatorAddress | undefined)[]> {
+    requireFeature(this.#options.metadata.image.featureLevel, 'locks');
+    return this.#options.lockCoordinator.findAll();
+  }
+
+  /** Resolves to the fencing token, or to 0 if the lock was not granted within `waitMs`. */
+  async acquire(
+    context: RequestContext,
+    request: Omit<ClaimRequest, 'principal'> & { readonly waitMs: number },
+  ): Promise<bigint> {
+    checkLockTerms(request);
+    checkClientName('claim ID', request.claimId, 1);
+    checkClientName('client ID', request.clientId, 0);
+    const shard = await this.#shardFor(context, 'write', request.name);
+    return shard.acquire(
+      { ...request, principal: context.principal.name },
+      this.#wait(context, request.waitMs),
+    );
+  }
+
+  /** Resolves to the failure, if any, of each renewal. */
+  async renew(
+    context: RequestContext,
+    locks: readonly Renewal[],
+  ): Promise<(Failure | undefined)[]> {
+    const { admission, lockCoordinator } = this.#options;
+    const failures = new Map<Renewal, Failure>();
+    const byShard = new Map<LockShard, Renewal[]>();
+    for (const lock of locks) {
+      try {
+        authorizeLock(admission, context, 'write', lock.name);
+        const shard = lockCoordinator.shardFor(lock.name);
+        const batch = byShard.get(shard) ?? [];
+        batch.push(lock);
+        byShard.set(shard, batch);
+      } catch (caught) {
+        failures.set(lock, errorToFailure(caught));
+      }
+    }
+    const renewals = Array.from(byShard, async ([shard, batch]) => {
+      const held = await shard.renew(batch).catch(errorToFailure);
+      for (const [index, lock] of batch.entries()) {
+        if (!Array.isArray(held)) failures.set(lock, held);
+        else if (!held[index]) failures.set(lock, errorToFailure(lockLost(lock)));
+      }
+    });
+    await Promise.all(renewals);
+    return locks.map((lock) => failures.get(lock));
+  }
+
+  async release(context: RequestContext, claim: ClaimRef): Promise<void> {
+    return (await this.#shardFor(context, 'write', claim.name)).release(claim);
+  }
+
+  /** Takes a lock from the holder that has this token. */
+  revoke(context: RequestContext, guard: LockGuard): Promise<void> {
+    const details = { lock: guard.name, token: String(guard.token) };
+    return this.#options.admission.audited(context, 'revokeLock', details, async () =>
+      (await this.#shardFor(context, 'delete', guard.name)).revoke(guard),
+    );
+  }
+
+  async describe(context: RequestContext, name: string): Promise<LockDescription> {
+    return (await this.#shardFor(context, 'describe', name)).describe(name);
+  }
+
+  async watch(
+    context: RequestContext,
+    request: { readonly name: string; readonly knownToken: bigint; readonly waitMs: number },
+  ): Promise<LockClaimState | undefined> {
+    const shard = await this.#shardFor(context, 'describe', request.name);
+    return shard.watch(request.name, request.knownToken, this.#wait(context, request.waitMs));
+  }
+
+  /** Lists the locks of one shard that the client may describe. */
+  async list(context: RequestContext, shard: PartitionNumber, after: string): Promise<LockPage> {
+    const { admission, lockCoordinator } = this.#options;
+    const { length } = await this.findCoordinators();
+    if (shard >= length)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `invalid lock shard ${shard}; expected 0 to ${length - 1}`,
+      );
+    return lockCoordinator
+      .shardAt(shard)
+      .list(
+        (name) => name > after && admission.allows(context, 'describe', { kind: 'lock', name }),
+      );
+  }
+
+  /**
+   * Makes a partition refuse older tokens, and returns an offset above all of their writes (S36).
+   * The linearizable read comes second: it waits for those writes to commit, and proves that no
+   * other leader was accepting more.
+   */
+  async fence(context: RequestContext, ref: PartitionRef, guard: LockGuard): Promise<Offset> {
+    const { admission, partitions, guards, offsets } = this.#options;
+    authorizeLock(admission, context, 'write', guard.name);
+    const found = admission.findPartition(context, 'write', ref);
+    if (found.kind === 'failed') throw failureToError(found.failure);
+    try {
+      await guards.admit(found.replica, guard);
+    } catch (caught) {
+      throw withLeaderHint(caught, partitions, ref);
+    }
+    const [end] = await offsets.list(context, [{ ...ref, target: 'latest' }], 'linearizable');
+    if (end?.failure !== undefined) throw failureToError(end.failure);
+    invariant(end?.position !== undefined, 'a partition must have a latest offset');
+    return end.position.offset;
+  }
+
+  async #shardFor(
+    context: RequestContext,
+    operation: 'write' | 'describe' | 'delete',
+    name: string,
+  ): Promise<LockShard> {
+    authorizeLock(this.#options.admission, context, operation, name);
+    // Creates `__locks` for a simple client that follows redirects instead of finding coordinators.
+    await this.findCoordinators();
+    return this.#options.lockCoordinator.shardFor(name);
+  }
+
+  #wait(context: RequestContext, waitMs: number): LockWait {
+    const { clock } = this.#options;
+    return {
+      deadlineMs: Math.min(clock.now() + waitMs, responseDeadline(context, clock)),
+      signal: context.signal,
+    };
+  }
+}

@@ -1,0 +1,50 @@
+/** The lock coordinator: the coordinator runtime on `__locks`, keyed by lock name. */
+import { VerifyTokenResponse } from '../../../proto/generated/highwater/lock/v1/records.ts';
+import { LockGuard } from '../../../proto/generated/highwater/v1/common.ts';
+import { locksTopic } from '../../../proto/metadata/topic-name.ts';
+import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import {
+  type CoordinatorOptions,
+  CoordinatorRuntime,
+  internalTopic,
+} from '../runtime/coordinator-runtime.ts';
+import { lockShardCount } from './core/lock-table.ts';
+import { LockShard, type LockShardOptions } from './lock-shard.ts';
+
+export type LockCoordinator = CoordinatorRuntime<LockShard>;
+
+interface LockCoordinatorOptions
+  extends CoordinatorOptions,
+    Pick<LockShardOptions, 'brokerLeaseMs' | 'counters'> {
+  readonly calls: BrokerCalls;
+}
+
+/** Asks a lock's coordinator whether a token is current. Fails with LOCK_LOST if it is not. */
+export const verifyTokenMethod = { number: 3, request: LockGuard, response: VerifyTokenResponse };
+
+/**
+ * Holders cannot renew while a failover replays the log, so it must stay short: segments are small,
+ * and the tombstone that every claim leaves behind is not kept for the usual day.
+ */
+const defaults = internalTopic(locksTopic, lockShardCount, 2 * 1024 * 1024);
+const topic = {
+  ...defaults,
+  config: new Map([...defaults.config, ['delete.retention.ms', '60000']]),
+};
+
+export function createLockCoordinator(options: LockCoordinatorOptions): LockCoordinator {
+  const { brokerLeaseMs, counters, calls } = options;
+  const runtime = new CoordinatorRuntime(
+    {
+      topic,
+      createShard: (shard, partition) =>
+        new LockShard({ ...shard, partition, brokerLeaseMs, counters }),
+    },
+    options,
+  );
+  calls.handle(verifyTokenMethod, async (guard) => {
+    await runtime.shardFor(guard.name).verify(guard);
+    return {};
+  });
+  return runtime;
+}

@@ -1,0 +1,230 @@
+/** `highwater lock list|describe|release|run`. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { constants, hostname } from 'node:os';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Timer } from '../../../proto/runtime/clock.ts';
+import type { Lock } from '../../lock/lock.ts';
+import type { LockClaimInfo } from '../../lock/lock-admin.ts';
+import { parseInteger } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { plural, type Row } from '../output.ts';
+import { toBaseUnit } from '../units.ts';
+
+const claimColumns = ['token', 'value', 'client', 'principal', 'ttlMs', 'since'];
+/** EX_TEMPFAIL, so that scripts can tell a busy lock from a failed command. */
+const busyExitCode = 75;
+
+export const lockListCommand: Command = {
+  options: clusterOptions,
+  examples: ['highwater lock list', 'highwater lock list --json | jq .lock'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const locks = await client.locks.list({ signal: context.signal });
+      context.output.rows(
+        ['lock', ...claimColumns, 'waiters'],
+        locks.map(({ name, holder, waiterCount }) => ({
+          lock: name,
+          ...(holder && claimRow(holder)),
+          waiters: waiterCount,
+        })),
+      );
+      return exitCodes.ok;
+    }),
+};
+
+export const lockDescribeCommand: Command = {
+  positionals: ['<lock>'],
+  options: clusterOptions,
+  examples: ['highwater lock describe indexer'],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [name = ''] = context.positionals;
+      const { holder, waiters } = await client.locks.describe(name, { signal: context.signal });
+      context.output.print(
+        `Lock "${name}" is ${holder ? 'held' : 'free'} and has ${plural(waiters.length, 'waiter')}.`,
+      );
+      const rows = waiters.map((waiter) => ({ role: 'waiter', ...claimRow(waiter) }));
+      if (holder !== undefined) rows.unshift({ role: 'holder', ...claimRow(holder) });
+      if (rows.length > 0) context.output.rows(['role', ...claimColumns], rows);
+      return exitCodes.ok;
+    }),
+};
+
+export const lockReleaseCommand: Command = {
+  positionals: ['<lock>'],
+  options: [
+    {
+      name: 'if-token',
+      value: 'N',
+      description: 'Release only if the holder has this fencing token.',
+    },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater lock release indexer',
+    'highwater lock release indexer --if-token 4294967307',
+  ],
+  run(context) {
+    const {
+      positionals: [name = ''],
+      output,
+      signal,
+    } = context;
+    const expected = context.option('if-token');
+    if (expected !== undefined && !/^\d{1,20}$/.test(expected))
+      throw new UsageError(
+        `--if-token ${JSON.stringify(expected)}: expected a token from "highwater lock list"`,
+      );
+    return withClient(context, async ({ locks }) => {
+      const token =
+        expected === undefined
+          ? (await locks.describe(name, { signal })).holder?.token
+          : BigInt(expected);
+      if (token === undefined) {
+        output.result(`Lock "${name}" is not held.`, { lock: name, released: false });
+        return exitCodes.ok;
+      }
+      await locks.release({ name, token }, { signal });
+      output.result(
+        `Released lock "${name}" (token ${token}). Its holder finds out at its next renewal.`,
+        { lock: name, released: true, token },
+      );
+      return exitCodes.ok;
+    });
+  },
+};
+
+export const lockRunCommand: Command = {
+  positionals: ['<lock>', '<command...>'],
+  options: [
+    {
+      name: 'ttl',
+      value: 'TIME',
+      default: '10s',
+      description: 'How long the lock outlives this process if it dies.',
+    },
+    {
+      name: 'value',
+      value: 'TEXT',
+      description: 'Shown to watchers. Defaults to the host name and process ID.',
+    },
+    {
+      name: 'wait',
+      value: 'TIME',
+      description: `Exit with ${busyExitCode} if the lock is not acquired in this time. 0 tries once. Unlimited by default.`,
+    },
+    {
+      name: 'kill-after',
+      value: 'TIME',
+      default: '0',
+      description:
+        'If the lock is lost, the time between SIGTERM and SIGKILL. The next holder may already be running.',
+    },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater lock run indexer -- node indexer.js --full',
+    'highwater lock run nightly-report --wait 0 -- ./report.sh',
+    "highwater lock run deploy -- sh -c 'echo $HIGHWATER_LOCK_NAME $HIGHWATER_LOCK_TOKEN'",
+  ],
+  run(context) {
+    const {
+      positionals: [name = ''],
+      signal,
+    } = context;
+    const value = context.option('value') ?? `${hostname()}:${process.pid}`;
+    const options = { ttlMs: durationOption(context, 'ttl'), value, signal };
+    const timeoutMs = durationOption(context, 'wait');
+    const killAfterMs = durationOption(context, 'kill-after');
+    return withClient(context, async (client) => {
+      try {
+        const lock = await (timeoutMs === 0
+          ? client.tryLock(name, options)
+          : client.lock(name, { ...options, timeoutMs }));
+        // Closing the client releases the lock.
+        if (lock !== undefined) return await runWhileHeld(context, lock, killAfterMs);
+        context.output.note(`highwater lock run: lock "${name}" has another holder`);
+      } catch (caught) {
+        const { code, message } = HighwaterError.from(caught);
+        if (code !== 'DEADLINE_EXCEEDED') throw caught;
+        context.output.note(`highwater lock run: ${message}`);
+      }
+      return busyExitCode;
+    });
+  },
+};
+
+/** Runs the command in a process group that ends with the lock. Returns its exit code. */
+async function runWhileHeld(
+  context: CommandContext,
+  lock: Lock,
+  killAfterMs: number,
+): Promise<number> {
+  const [, program = '', ...args] = context.positionals;
+  const env = {
+    ...context.environment,
+    HIGHWATER_LOCK_NAME: lock.name,
+    HIGHWATER_LOCK_TOKEN: String(lock.token),
+  };
+  const child = spawn(program, args, { env, stdio: 'inherit', detached: true });
+  await once(child, 'spawn');
+  // A shell relays signals to the group, and kills it when its input ends. That also happens if
+  // this process is killed, so the command cannot outlive the renewals.
+  const script = 'while read name; do kill -s "$name" -- "-$0"; done; kill -s KILL -- "-$0"';
+  const watchdog = spawn('/bin/sh', ['-c', script, String(child.pid)], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  });
+  watchdog.on('error', () => child.kill('SIGKILL')).stdin.on('error', () => child.kill('SIGKILL'));
+  const watchdogClosed = new Promise((resolve) => watchdog.once('close', resolve));
+  let killTimer: Timer | undefined;
+  const terminate = (): void => void watchdog.stdin.write('TERM\n');
+  const onLost = (): void => {
+    terminate();
+    killTimer = commandClock(context).after(killAfterMs, () => watchdog.stdin.write('KILL\n'));
+  };
+  context.signal.addEventListener('abort', terminate);
+  lock.signal.addEventListener('abort', onLost);
+  await once(child, 'exit');
+  context.signal.removeEventListener('abort', terminate);
+  lock.signal.removeEventListener('abort', onLost);
+  killTimer?.cancel();
+  watchdog.stdin.end();
+  await watchdogClosed;
+  if (!lock.isHeld) lock.signal.throwIfAborted();
+  return child.exitCode ?? 128 + constants.signals[child.signalCode ?? 'SIGKILL'];
+}
+
+/** In milliseconds. An option that is not set means no limit. */
+function durationOption(context: CommandContext, name: string): number {
+  const text = context.option(name);
+  return text === undefined
+    ? Infinity
+    : parseInteger(toBaseUnit(text, 'ms', `--${name}`), `--${name}`, 0);
+}
+
+function claimRow({
+  token,
+  value,
+  clientId,
+  principal,
+  ttlMs,
+  sinceMs,
+}: LockClaimInfo & { readonly token?: bigint }): Row {
+  return {
+    token,
+    value,
+    client: clientId,
+    principal,
+    ttlMs,
+    since: new Date(sinceMs).toISOString(),
+  };
+}

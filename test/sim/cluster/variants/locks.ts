@@ -1,0 +1,151 @@
+/** The `--locks` variant: contenders with skewed clocks that pause, while coordinators change. */
+
+import { lockShardCount } from '../../../../broker/coordinator/lock/core/lock-table.ts';
+import { type Client, openClient } from '../../../../client/client.ts';
+import type { ClientRuntime } from '../../../../client/connection/connection-pool.ts';
+import { topicNamed } from '../../../../proto/metadata/image.ts';
+import { locksTopic } from '../../../../proto/metadata/topic-name.ts';
+import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import {
+  Contender,
+  contendedLock,
+  guardedTopic,
+  prepareContention,
+  readGuardedLog,
+} from '../../../support/locks/contender.ts';
+import {
+  checkGrants,
+  checkLockHistory,
+  type GuardedRecord,
+  type LockEvent,
+} from '../../../support/locks/lock-history.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import { VirtualClock } from '../../../support/runtime/virtual-clock.ts';
+import { choose, formatError, Violation } from '../../world.ts';
+import { halted } from '../convergence.ts';
+import { SimCluster } from '../sim-cluster.ts';
+import type { ClusterSwarm } from '../swarm.ts';
+
+const auditMs = 120_000;
+
+export function withLocks(swarm: ClusterSwarm): ClusterSwarm {
+  // S34 to S36 assume that committed records survive.
+  const losesRecords =
+    swarm.isOverBudget || swarm.unclean !== undefined || swarm.forgetsMs !== undefined;
+  return { ...swarm, usesLocks: !losesRecords };
+}
+
+export class SimLocks {
+  readonly #cluster: SimCluster;
+  readonly #random: SeededRandom;
+  readonly #events: LockEvent[] = [];
+  readonly #stop = new AbortController();
+  readonly #running: Promise<void>[] = [];
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster;
+    this.#random = cluster.world.random.fork('locks');
+  }
+
+  async start(): Promise<void> {
+    const { world, brokers } = this.#cluster;
+    while (brokers.some(({ id }) => this.#cluster.image.brokers.get(id) === undefined))
+      await world.sleep(50);
+    const admin = await this.#connect(this.#cluster.clientRuntime('lock-admin'));
+    await prepareContention(admin, Math.min(3, brokers.length));
+    for (const actor of [
+      this.#transferLeaders(admin),
+      ...[1, 2, 3].map((number) => this.#contend(`contender-${number}`)),
+    ])
+      this.#running.push(
+        actor.catch((caught: unknown) => world.fail('locks', formatError(caught))),
+      );
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  /** Throws the first violation. The log cannot be read while a partition waits for an operator. */
+  async audit(): Promise<void> {
+    const { world } = this.#cluster;
+    await world.time.complete(Promise.all(this.#running), auditMs);
+    const [violation] = world.reached.has(halted)
+      ? checkGrants(this.#events)
+      : checkLockHistory(this.#events, await world.time.complete(this.#readLog(), auditMs));
+    if (violation !== undefined) throw new Violation('locks', violation);
+  }
+
+  async #readLog(): Promise<GuardedRecord[]> {
+    const client = await this.#connect(this.#cluster.clientRuntime('lock-auditor'));
+    return readGuardedLog(client).finally(() => client.close());
+  }
+
+  async #contend(name: string): Promise<void> {
+    const { world } = this.#cluster;
+    const random = this.#random.fork(name);
+    const skew = {
+      rate: 0.99 + random.below(21) / 1000,
+      wallSkewMs: random.below(60_000) - 30_000,
+    };
+    const runtime = this.#cluster.clientRuntime(name, skew);
+    const { clock } = runtime;
+    const client = await this.#connect(runtime);
+    const record = (event: LockEvent): void => {
+      this.#events.push(event);
+      world.reach(`lock ${event.kind}`);
+      if (event.kind !== 'held') world.note(`${name} ${event.kind} ${event.token}`);
+      else if (event.token >> 32n < this.#coordinatorEpoch)
+        world.reach('lock held across a failover');
+    };
+    const { signal } = this.#stop;
+    const contender = new Contender({
+      client,
+      clock,
+      random,
+      signal,
+      record,
+      now: () => world.time.now(),
+    });
+    await Promise.all([contender.run(), this.#pauseAtTimes(clock, random.fork('pauses'))]);
+    await client.close();
+  }
+
+  async #pauseAtTimes(clock: VirtualClock, random: SeededRandom): Promise<void> {
+    const { world } = this.#cluster;
+    for (;;) {
+      await world.sleep(random.below(6_000));
+      if (this.#stop.signal.aborted) return;
+      clock.pause();
+      await world.sleep(random.below(2_000));
+      clock.resume();
+    }
+  }
+
+  /** Crashes alone would rarely hit the few partitions that matter here. */
+  async #transferLeaders(client: Client): Promise<void> {
+    const { signal } = this.#stop;
+    const random = this.#random.fork('transfers');
+    const targets = [
+      { topic: locksTopic, partition: shardOfKey(contendedLock, lockShardCount) },
+      { topic: guardedTopic, partition: 0 },
+    ];
+    while (!signal.aborted) {
+      await this.#cluster.world.sleep(random.below(2_000));
+      const leader = choose(random, this.#cluster.brokers).id;
+      await client.admin
+        .elect(choose(random, targets), { leader, timeoutMs: 500, signal })
+        .catch(() => undefined);
+    }
+    await client.close();
+  }
+
+  get #coordinatorEpoch(): number {
+    const shard = shardOfKey(contendedLock, lockShardCount);
+    return topicNamed(this.#cluster.image, locksTopic)?.partitions.get(shard)?.leaderEpoch ?? 0;
+  }
+
+  #connect(runtime: ClientRuntime): Promise<Client> {
+    return openClient(runtime, { brokers: this.#cluster.addresses, connectTimeoutMs: auditMs });
+  }
+}
