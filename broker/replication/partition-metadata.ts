@@ -8,6 +8,7 @@ import {
   partitionSemiSyncReplicas,
 } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
+import { transactionsTopic } from '../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
@@ -115,8 +116,9 @@ export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
   return config;
 }
 
-function makeLogConfig({ settings }: TopicImage): LogConfig {
+function makeLogConfig({ name, settings }: TopicImage): LogConfig {
   return {
+    mayUseReserve: name === transactionsTopic,
     flush: settings.flush,
     segmentBytes: settings.segmentBytes,
     segmentMs: settings.segmentMs,

@@ -136,6 +136,7 @@ type ReadOnlyLog = Pick<
   | 'bytesBetween'
   | 'checkSequence'
   | 'checkAppend'
+  | 'hasSpaceFor'
   | 'lastStableOffset'
   | 'hasTransactions'
   | 'openTransactions'

@@ -156,6 +156,10 @@ export class ReplicaLog implements LogListener {
     return this.#truncation === undefined ? this.#log.checkAppend(bytes, content) : 'OVERLOADED';
   }
 
+  hasSpaceFor(bytes: number): boolean {
+    return this.#log.hasSpaceFor(bytes);
+  }
+
   /** False if this many more unstored bytes would exceed a memory limit. */
   hasCapacityFor(bytes: number): boolean {
     return this.#log.hasCapacityFor(bytes);

@@ -9,6 +9,8 @@ export interface LogConfig extends RollSettings, RetentionSettings {
   readonly producerExpiryMs: number;
   /** Undefined unless the topic is compacted. */
   readonly compaction: CompactionConfig | undefined;
+  /** Lets every append use the disk reserve, as markers do. The writer must limit itself. */
+  readonly mayUseReserve?: boolean;
 }
 
 export type CompactionConfig = Omit<CompactionSettings, 'segmentBytes'>;

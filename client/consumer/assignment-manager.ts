@@ -139,7 +139,10 @@ export class AssignmentManager {
   close(): void {
     this.#sessionEpoch++;
     const lost = [...this.#owned.values()];
-    for (const owned of lost) this.#close(owned);
+    for (const owned of lost) {
+      this.#close(owned);
+      owned.markReleased();
+    }
     this.#owned.clear();
     this.#ownedByName.clear();
     this.#releasing.clear();
@@ -213,6 +216,7 @@ export class AssignmentManager {
         if (sessionEpoch !== this.#sessionEpoch) return;
         this.#releasing.delete(owned.key);
         this.#owned.delete(owned.key);
+        owned.markReleased();
         if (this.findByName(owned.topicPartition) === owned)
           this.#ownedByName.delete(formatPartition(owned.topicPartition));
         this.#emit('released', [owned]);

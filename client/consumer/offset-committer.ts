@@ -147,6 +147,16 @@ export class OffsetCommitter {
         for (const [index, { owned }] of batch.entries()) {
           const error = errors[index];
           if (error !== undefined) throw commitError(owned, error);
+          // The coordinator does not notice if this member dropped and reopened the partition in one
+          // generation. From now on that is safe, because reopening waits for the pending offset.
+          if (owned.isReleased)
+            throw commitError(
+              owned,
+              new HighwaterError(
+                'STALE_GENERATION',
+                'the partition was released during the transaction',
+              ),
+            );
         }
       }),
     );

@@ -52,6 +52,7 @@ export class OwnedPartition {
   #resumedMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
   #isReassigned = false;
+  #isReleased = false;
   /** Delivery time of the last record that was reported as slow. */
   #reportedSlowMs: number | undefined;
   readonly #idleWaiters: (() => void)[] = [];
@@ -126,6 +127,11 @@ export class OwnedPartition {
     return this.#isClosed;
   }
 
+  /** The ownership has ended, so the next owner may already have fetched the committed offset. */
+  get isReleased(): boolean {
+    return this.#isReleased;
+  }
+
   /** Assigned to this member again later, so the group's offset may have changed in between. */
   get isReassigned(): boolean {
     return this.#isReassigned;
@@ -149,6 +155,10 @@ export class OwnedPartition {
 
   close(): void {
     this.#isClosed = true;
+  }
+
+  markReleased(): void {
+    this.#isReleased = true;
   }
 
   markReassigned(): void {

@@ -120,11 +120,11 @@ export class TransformLoop {
     const { source, signal, settings } = this.#pipeline;
     const { runtime, log } = this.#context;
     const delays = new Backoff(backoff, runtime.random);
-    for (;;) {
+    while (!source.isFinished) {
       try {
         // An empty transaction only aborts an earlier one that was left open. Its pending offsets
         // would keep the consumer from starting.
-        if (!source.isFinished) await this.#producer.transaction(() => undefined);
+        await this.#producer.transaction(() => undefined);
         const first = await source.nextRecord();
         if (first === undefined) return;
         await this.#transact(first);
@@ -132,7 +132,7 @@ export class TransformLoop {
       } catch (caught) {
         if (signal.aborted && !isInDoubt(caught)) return;
         if (!isTransient(caught)) throw caught;
-        if (source.isFinished) return void (await source.nextRecord());
+
         log.warnPeriodically(
           'HIGHWATER_TRANSACTION_RETRIED',
           `A transaction of group "${settings.group}" was aborted and will be retried: ${caught.message}`,
@@ -141,6 +141,8 @@ export class TransformLoop {
         await sleep(runtime.clock, delays.nextDelayMs(), signal).catch(() => undefined);
       }
     }
+    // Throws the error that ended the consumer, if there is one.
+    await source.nextRecord();
   }
 
   async #transact(first: Delivery<ReadRecord>): Promise<void> {

@@ -120,7 +120,11 @@ export class Producer implements AsyncDisposable {
 
   /** Bytes of memory held by unacknowledged batches. */
   get bufferedBytes(): number {
-    return this.#accumulator.bytesHeld;
+    return (
+      this.#accumulator.bytesHeld +
+      (this.#transactions?.bufferedBytes ?? 0) +
+      (this.#atomicBatches?.bufferedBytes ?? 0)
+    );
   }
 
   /**

@@ -25,9 +25,12 @@ export interface TransactionManagerOptions {
   readonly transactionTimeoutMs: number;
   /** The time limit for initializing and for committing, including retries. */
   readonly deliveryTimeoutMs: number;
-  createWriter(
-    ids: ProducerIdSource,
-  ): TransactionWriter & { close(options: { timeoutMs: number }): Promise<void> };
+  createWriter(ids: ProducerIdSource): WriterPipeline;
+}
+
+interface WriterPipeline extends TransactionWriter {
+  readonly bufferedBytes: number;
+  close(options: { readonly timeoutMs: number }): Promise<void>;
 }
 
 /** The transaction in progress. */
@@ -49,7 +52,7 @@ export class TransactionManager {
   readonly #instance: string;
   readonly #transactionalId: string;
   readonly #coordinator: CoordinatorClient;
-  readonly #writer: ReturnType<TransactionManagerOptions['createWriter']>;
+  readonly #writer: WriterPipeline;
   readonly #queue = new Semaphore(1);
   readonly #stop = new AbortController();
   /** The latest identity from the coordinator. */
@@ -74,6 +77,10 @@ export class TransactionManager {
       retire: () => undefined,
       close: () => undefined,
     });
+  }
+
+  get bufferedBytes(): number {
+    return this.#writer.bufferedBytes;
   }
 
   run<Result>(body: (transaction: Transaction) => Result | Promise<Result>): Promise<Result> {

@@ -20,6 +20,8 @@ export interface CoordinatorLog {
   readonly isLeaseHeld: boolean;
   /** Why an append would be rejected now, or undefined if the log is writable. */
   readonly blockedBy: AppendBlocker | undefined;
+  /** True while the disk is full, even if this log may use the reserve and so is not blocked. */
+  readonly isDiskFull?: boolean;
   /**
    * Visits every record in order. It first waits for the whole log to be committed: a leader never
    * truncates, so the uncommitted tail is part of its state.
@@ -66,6 +68,10 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     if (!this.#replica.isLeader || this.#replica.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS';
     const code = this.#replica.log.checkAppend(probeBytes);
     return code === 'DISK_FULL' || code === 'OVERLOADED' ? code : undefined;
+  }
+
+  get isDiskFull(): boolean {
+    return !this.#replica.log.hasSpaceFor(probeBytes);
   }
 
   async load(onRecord: (record: RecordCursor) => void): Promise<void> {

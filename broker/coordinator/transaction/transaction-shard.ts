@@ -245,6 +245,7 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
       this.writer.checkWritable();
       const before = this.state.byId.get(id);
       const decision = decide(before, { ...this.#context(), freshProducerId });
+      this.#checkSpace(id, decision);
       switch (decision.kind) {
         case 'needs-markers':
           await this.#waitForMarkers(id);
@@ -262,6 +263,23 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
           return decision.state;
       }
     }
+  }
+
+  /**
+   * Keeps the disk reserve for ending transactions. An open one holds back the retention that would
+   * free space, so it must be able to end on a full disk.
+   */
+  #checkSpace(id: string, decision: Transition): void {
+    const endsTransaction =
+      decision.kind === 'accepted' &&
+      isEnding(decision.state) &&
+      decision.state.participants.length > 0;
+    if (!endsTransaction && this.#options.log.isDiskFull)
+      throw transactionalIdError(
+        id,
+        'DISK_FULL',
+        "its coordinator's disk is full, so transactions can only end",
+      );
   }
 
   #storeAndWait(id: string, state: TransactionState): Promise<void> {

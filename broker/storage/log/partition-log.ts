@@ -328,10 +328,16 @@ export class PartitionLog {
     if (this.#isClosed) return 'CLOSED';
     if (this.#loadProducers() === undefined || !this.hasCapacityFor(bytes)) return 'OVERLOADED';
     const { space } = this.#context;
-    if (space.hasSpace(bytes)) return undefined;
-    if (content === 'markers' && space.mayUseReserve(bytes)) return undefined;
+    if (this.hasSpaceFor(bytes)) return undefined;
+    if ((content === 'markers' || this.#config.mayUseReserve) && space.mayUseReserve(bytes))
+      return undefined;
     space.onAppendRejected(bytes);
     return 'DISK_FULL';
+  }
+
+  /** Whether `bytes` fit on the disk without using its reserve. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.#context.space.hasSpace(bytes);
   }
 
   /** Whether `bytes` fit the backlog limits. A log with no backlog may exceed the per-log limit. */

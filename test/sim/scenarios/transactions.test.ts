@@ -132,6 +132,33 @@ describe('producer.transaction', () => {
     expect((await output()).join('')).toBe('abcdef');
   });
 
+  it('continues after its idle ID has expired', async () => {
+    const settings = { 'transactional-id-retention-ms': '1000' };
+    const { client, run, time, output } = await startTransactionCluster({ settings });
+    const producer = client.producer({ transactionalId: 'p' });
+    const write = (value: string) => producer.transaction((tx) => tx.sendBatch(spread(value)));
+    await run(write('a'));
+    await time.advance(3_000);
+    expect(await run(rejection(write('b')))).toMatchObject({ code: 'UNKNOWN_TRANSACTIONAL_ID' });
+    await run(write('c'));
+    expect(await output()).toEqual(['a', 'c']);
+  });
+
+  it('can commit or time out while every disk is full, but not begin', async () => {
+    const reserveBytes = 8 * 2 ** 20;
+    const scenario = await startTransactionCluster({ bounds: { reserveBytes } });
+    const { client, cluster, run, time, output } = scenario;
+    await leaveOpen(scenario, client.producer({ transactionTimeoutMs: 5_000 }), 'abandoned');
+    const commit = await leaveOpen(scenario, client.producer(), 'kept');
+    for (const { disk } of cluster.brokers)
+      disk.capacityBytes = disk.usedBytes + 0.9 * reserveBytes;
+    await time.advance(3_000);
+    await run(commit());
+    const refused = client.producer({ deliveryTimeoutMs: 3_000 }).transaction(() => undefined);
+    expect(await run(rejection(refused))).toMatchObject({ code: 'DISK_FULL' });
+    expect(await output()).toEqual(['kept']);
+  });
+
   it('finishes although one of its topics was deleted', async () => {
     const { client, run, output } = await startTransactionCluster();
     const producer = client.producer();
@@ -172,6 +199,20 @@ describe('offsets in a transaction', () => {
     expect(await committed()).toBe(0n);
     await run(producer.transaction((tx) => tx.commitOffset(consumer, record)));
     expect(await committed()).toBe(1n);
+  });
+
+  it('abort their transaction if the consumer has lost the partition', async () => {
+    const { client, run, output } = await startTransactionCluster();
+    const [producer, consumer] = [client.producer(), client.consumer(options)];
+    await run(producer.send({ topic: 'in', partition: 0 }));
+    const record = await run(nextRecord(consumer[Symbol.asyncIterator]()));
+    const zombie = producer.transaction(async (tx) => {
+      tx.commitOffset(consumer, record);
+      await tx.sendBatch(spread('zombie'));
+      await consumer.close();
+    });
+    expect(await run(rejection(zombie))).toMatchObject({ outcome: 'not-written' });
+    expect(await output()).toEqual([]);
   });
 
   it('let transform copy each record once through a handler error, a rebalance and a failover', async () => {

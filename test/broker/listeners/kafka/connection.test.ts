@@ -67,7 +67,10 @@ describe('a Kafka connection', () => {
     });
     const { apiKeys, finalizedFeatures } = await run(kafka.send(apiVersionsApi, 4, {}));
     expect(apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 });
-    expect(finalizedFeatures).toMatchObject([{ name: 'highwater.version', maxVersionLevel: 2 }]);
+    expect(finalizedFeatures).toMatchObject([
+      { name: 'highwater.version', maxVersionLevel: 2 },
+      { name: 'transaction.version', maxVersionLevel: 2 },
+    ]);
   });
 
   it('appends pipelined writes at once, and responds in request order', async () => {
