@@ -20,6 +20,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
   transport: async () => (await import('./transport/bench.ts')).transportBench,
   typed: async () => (await import('./typed/bench.ts')).typedBench,
+  validation: async () => (await import('./validation/bench.ts')).validationBench,
   'wide-failover': async () => (await import('./wide-failover/bench.ts')).wideFailoverBench,
 };
 

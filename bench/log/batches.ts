@@ -1,9 +1,8 @@
 /** Pre-built record batches with random payloads. Their offsets are stamped in place. */
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
+import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';
-import { batchHeaderBytes, batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
-import { crc32c } from '../../proto/records/crc32c.ts';
-import { writeInt64 } from '../../proto/records/int64.ts';
+import { batchHeaderBytes, layout, minRecordBytes } from '../../proto/records/batch-layout.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
 /** Larger than the log's cache, so that a buffer is not restamped while it can still be read. */
@@ -31,7 +30,7 @@ export class BatchPool {
 
   private constructor(batchBytes: number) {
     const count = Math.max(4, Math.min(Math.ceil(poolBytes / batchBytes), 40_000));
-    this.#batches = randomPayloads(count, batchBytes).map(writeBatchHeader);
+    this.#batches = randomPayloads(count, batchBytes).map(frameAsBatch);
   }
 
   /** Returns the batch for `baseOffset`, stamped with that offset. */
@@ -53,16 +52,14 @@ export class BatchPool {
   }
 }
 
-function writeBatchHeader(bytes: Buffer): Buffer {
-  bytes.fill(0, 0, batchHeaderBytes);
-  bytes.writeInt32BE(bytes.length - batchPrefixBytes, layout.batchLength);
-  bytes[layout.magic] = 2;
-  writeInt64(bytes, Date.now(), layout.baseTimestamp);
-  writeInt64(bytes, Date.now(), layout.maxTimestamp);
-  writeInt64(bytes, -1, layout.producerId);
-  bytes.writeInt16BE(-1, layout.producerEpoch);
-  bytes.writeInt32BE(-1, layout.baseSequence);
-  bytes.writeInt32BE(1, layout.recordCount);
-  bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
-  return bytes;
+/** Turns random bytes into a batch of the same size, with most of them as its record's value. */
+function frameAsBatch(bytes: Buffer): Buffer {
+  for (let overhead = batchHeaderBytes + minRecordBytes; overhead <= bytes.length; overhead++) {
+    const builder = new BatchBuilder({ maxBytes: 2 * bytes.length, expectedBytes: bytes.length });
+    builder.append(Date.now(), null, bytes.subarray(overhead), []);
+    const batch = builder.seal();
+    if (batch.length === bytes.length) return bytes.fill(batch);
+    if (batch.length < bytes.length) break;
+  }
+  throw new Error(`no batch of one record has exactly ${bytes.length} bytes`);
 }

@@ -8,7 +8,7 @@ import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { EpochHistory, EpochStart } from './core/epoch-history.ts';
-import { isWellFormed, readTrustedInt64 } from './core/packed-producers.ts';
+import { isWellFormed, packProducers, readTrustedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction, TransactionSnapshot } from './core/transaction-index.ts';
 
@@ -238,6 +238,10 @@ function decodeEpochs(bytes: Buffer): EpochHistory {
 
 const snapshotVersions = { plain: 1, transactional: 2 } as const;
 const snapshotHeaderBytes = 21;
+/** An entry for producer ID -1. Older builds keep it without ever looking it up. */
+const forgottenMark = packProducers([
+  { producerId: -1, epoch: -1, lastTimestamp: Number.MAX_SAFE_INTEGER, batches: [] },
+]).bytes;
 
 /**
  * | bytes | field |
@@ -246,7 +250,7 @@ const snapshotHeaderBytes = 21;
  * | 8, 8 | end offset covered, largest timestamp in the log |
  * | 4 | number of producers |
  * | … | only in version 2: the transactions, as in `encodeTransactions` |
- * | … | the producers, as in `core/packed-producers.ts` |
+ * | … | the producers, as in `core/packed-producers.ts`; ID -1 comes first if any were forgotten |
  * | 4 | CRC-32C of the preceding bytes |
  */
 export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
@@ -255,9 +259,10 @@ export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
   header[0] = transactions === undefined ? snapshotVersions.plain : snapshotVersions.transactional;
   writeInt64(header, snapshot.endOffset, 1);
   writeInt64(header, snapshot.largestTimestamp, 9);
-  header.writeUInt32BE(producers.count, 17);
+  const mark = snapshot.hasForgotten ? [forgottenMark] : [];
+  header.writeUInt32BE(mark.length + producers.count, 17);
   const section = transactions === undefined ? [] : [encodeTransactions(transactions)];
-  return withChecksum([header, ...section, producers.bytes]);
+  return withChecksum([header, ...section, ...mark, producers.bytes]);
 }
 
 /**
@@ -273,10 +278,14 @@ export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   if (section === undefined && bytes[0] !== snapshotVersions.plain) return undefined;
   const producers = { count: bytes.readUInt32BE(17), bytes: section?.rest ?? body };
   if (!isWellFormed(producers)) return undefined;
+  const hasMark = forgottenMark.equals(producers.bytes.subarray(0, forgottenMark.length));
   return {
     endOffset: readTrustedInt64(bytes, 1),
     largestTimestamp: readTrustedInt64(bytes, 9),
-    producers,
+    producers: hasMark
+      ? { count: producers.count - 1, bytes: producers.bytes.subarray(forgottenMark.length) }
+      : producers,
+    hasForgotten: hasMark || undefined,
     transactions: section?.transactions,
   };
 }

@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import {
   type GroupState,
@@ -147,6 +148,7 @@ async function batchTimestamp(
   if (header?.kind !== 'batch') return undefined;
   // Compaction stores the tombstone delete horizon in the base timestamp. Emptied batches keep it.
   const isRewritten = readDeleteHorizon(header) !== undefined || header.recordCount === 0;
-  const timestamp = isRewritten ? header.maxTimestamp : header.baseTimestamp;
+  const isAppendTime = (header.attributes & attributeBits.logAppendTime) !== 0;
+  const timestamp = isRewritten || isAppendTime ? header.maxTimestamp : header.baseTimestamp;
   return timestamp < 0 ? undefined : timestamp;
 }

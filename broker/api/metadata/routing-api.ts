@@ -65,7 +65,7 @@ export class RoutingApi {
   listTopics(context: RequestContext): TopicImage[] {
     const { metadata, admission } = this.#options;
     return [...metadata.image.topics.values()].filter(({ name }) =>
-      admission.allows(context, 'describe', { kind: 'topic', name }),
+      admission.maySeeTopic(context, name),
     );
   }
 

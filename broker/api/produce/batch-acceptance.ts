@@ -1,7 +1,7 @@
 /**
  * Decides whether a produced batch may enter the log.
  *
- * The topic's size limit, the clock and the installed codecs may all have changed since a retried
+ * The topic's size limit and the clock may both have changed since a retried
  * batch was first written. They therefore reject only a batch that is certainly new (rule 6.9).
  */
 
@@ -37,7 +37,6 @@ export function acceptRecords(
   nowMs: number,
 ): BatchHeader | UnreadableBatch {
   if (inspection.kind === 'error') {
-    if (isAlreadyWritten(replica.log.checkSequence(header))) return header;
     // The checksum matched, so the producer built the batch this way and a retry cannot help.
     return inspection.code === 'CORRUPT_BATCH'
       ? { ...inspection, code: 'INVALID_RECORD' }

@@ -58,6 +58,7 @@ import type {
   WriteResult,
 } from './produce-request.ts';
 import { estimateRequestBytes, type ProduceCallback, ProduceSession } from './produce-session.ts';
+import { ResumingProducers } from './resuming-producers.ts';
 import { ValidationQueue } from './validation-queue.ts';
 
 export interface ProduceApiOptions {
@@ -80,6 +81,7 @@ interface AppendPlan {
   readonly writer: Writer;
   readonly acks: ProduceRequest['acks'];
   readonly usesTopicAcks: boolean;
+  readonly resumesProducers: boolean;
   readonly deadlineMs: number;
   isOverloaded: boolean;
   readonly shouldCopy: boolean;
@@ -101,6 +103,10 @@ interface PlannedAppend extends AppendCandidate {
 type CompleteWrite = (index: number, result: WriteResult) => void;
 
 const maxTimeoutMs = 120_000;
+const overloaded = {
+  code: 'OVERLOADED',
+  reason: 'too many writes on this connection are waiting for validation or acknowledgement',
+} as const;
 
 export class ProduceApi {
   readonly #options: ProduceApiOptions;
@@ -112,12 +118,14 @@ export class ProduceApi {
    */
   readonly #retention = new RetentionDebt();
   readonly #validationQueue: ValidationQueue;
+  readonly #resumingProducers: ResumingProducers;
   readonly #producerIds: ProducerIdAllocator;
 
   constructor(options: ProduceApiOptions) {
     this.#options = options;
     this.#producerIds = new ProducerIdAllocator(options.controller);
     this.#validationQueue = new ValidationQueue(options.clock);
+    this.#resumingProducers = new ResumingProducers(options.clock);
     this.#gate = new AppendGate(options.clock, (append, failure) => this.#finish(append, failure));
   }
 
@@ -190,6 +198,7 @@ export class ProduceApi {
       writer,
       acks,
       usesTopicAcks: request.usesTopicAcks === true,
+      resumesProducers: request.resumesProducers === true,
       deadlineMs: this.#options.clock.now() + Math.min(request.timeoutMs, maxTimeoutMs),
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
@@ -297,14 +306,16 @@ export class ProduceApi {
     const epochFailure = checkLeaderEpoch(partitions, write, replica);
     if (epochFailure !== undefined) return epochFailure;
     const batch = toBatch(data, plan.shouldCopy, clock);
+    const mayResume = plan.resumesProducers && this.#resumingProducers.observe(replica, batch);
     const sent = validateHeader(batch, hosted);
-    if (sent.kind === 'error') return invalidBatch(sent);
-    if (plan.isOverloaded) return overloaded(replica, sent);
-    const job = { bytes: batch, header: sent };
+    if (sent.kind === 'error')
+      return createFailure(sent.code, { message: sent.reason, outcome: 'not-written' });
+    if (plan.isOverloaded) return rejectBatch(replica, sent, overloaded);
+    const job = { bytes: batch, header: mayResume ? { ...sent, mayResume } : sent };
     const inspection = plan.inspection ?? inspector.tryInline(job);
     if (inspection === undefined) return job;
     const header = acceptRecords(job, inspection, hosted, clock.wall());
-    if (header.kind === 'error') return invalidBatch(header);
+    if (header.kind === 'error') return rejectBatch(replica, sent, header);
 
     const endBefore = replica.logEndOffset;
     const { deadlineMs, payload, complete } = plan;
@@ -400,17 +411,15 @@ function encodeRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
   return shrinkToFit(builder.seal());
 }
 
-function invalidBatch({ code, reason }: UnreadableBatch): Failure {
-  return createFailure(code, { message: reason, outcome: 'not-written' });
-}
-
-/** A duplicate would wait too, so it is also rejected, but never as `not-written` (rule 6.9). */
-function overloaded(replica: Partition, header: BatchHeader): Failure {
-  const outcome = isAlreadyWritten(replica.log.checkSequence(header))
-    ? 'maybe-written'
-    : 'not-written';
-  return createFailure('OVERLOADED', {
-    message: 'too many writes on this connection are waiting for validation or acknowledgement',
-    outcome,
+/** A duplicate is rejected like any other batch, but never as `not-written` (rule 6.9). */
+function rejectBatch(
+  replica: Partition,
+  header: BatchHeader,
+  { code, reason }: Omit<UnreadableBatch, 'kind'>,
+): Failure {
+  const isDuplicate = isAlreadyWritten(replica.log.checkSequence(header));
+  return createFailure(code, {
+    message: reason,
+    outcome: isDuplicate ? 'maybe-written' : 'not-written',
   });
 }

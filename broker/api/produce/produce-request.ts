@@ -12,6 +12,11 @@ export interface ProduceRequest {
   readonly acks: Acks;
   /** Lets each topic's `kafka.acks.one` replace `acks`, for clients that cannot ask for `semi-sync`. */
   readonly usesTopicAcks?: boolean;
+  /**
+   * Lets a producer that a partition has forgotten continue its sequence. A retry of a forgotten batch
+   * is then written twice, so this is only for clients that cannot start a new epoch instead.
+   */
+  readonly resumesProducers?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
   /** The buffer that all encoded batches of this request are views of, for memory accounting. */

@@ -10,7 +10,9 @@ import type { BrokerApi } from '../../api/broker-api.ts';
 import { noTopicId, type TopicRef } from '../../api/hosted-partitions.ts';
 import type { LiveCluster, TopicLookup } from '../../api/metadata/routing-api.ts';
 import { errorToFailure, type Failure } from '../../api/request.ts';
+import type { Resource } from '../../security/authorizer.ts';
 import { metadataError } from './errors.ts';
+import { operationBits } from './operations.ts';
 import { lookupError, toEndpoint, toKafkaTopicName, toTopicRef } from './partitions.ts';
 import { type KafkaContext, KafkaRouter } from './router.ts';
 
@@ -35,7 +37,7 @@ export function registerMetadata(router: KafkaRouter, api: BrokerApi): void {
 }
 
 async function describe(
-  { routing }: BrokerApi,
+  { routing, admission }: BrokerApi,
   context: KafkaContext,
   request: Request,
 ): Promise<Response> {
@@ -46,10 +48,23 @@ async function describe(
     : await routing.findTopics(context, requestedTopics(request), request.allowAutoTopicCreation);
   const cluster = routing.cluster();
   const live = new Set(cluster.brokers.map(({ nodeId }) => nodeId));
+  const operations = (isRequested: boolean, resource: Resource) =>
+    isRequested ? operationBits(admission.authorizedOperations(context, resource)) : undefined;
   return {
     ...clusterFields(cluster),
+    clusterAuthorizedOperations: operations(request.includeClusterAuthorizedOperations, {
+      kind: 'cluster',
+    }),
     topics: lookups.map((lookup: TopicLookup) =>
-      'topic' in lookup ? topicFields(lookup.topic, live) : failedTopic(lookup.ref, lookup.failure),
+      'topic' in lookup
+        ? {
+            ...topicFields(lookup.topic, live),
+            topicAuthorizedOperations: operations(request.includeTopicAuthorizedOperations, {
+              kind: 'topic',
+              name: lookup.topic.name,
+            }),
+          }
+        : failedTopic(lookup.ref, lookup.failure),
     ),
   };
 }

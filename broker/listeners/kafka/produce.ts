@@ -116,6 +116,7 @@ function produce(
     requestId: 0,
     acks,
     usesTopicAcks: acks === 'leader',
+    resumesProducers: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
     partitions,
     payload: spanOfBatches(partitions),

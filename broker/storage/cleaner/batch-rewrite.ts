@@ -103,7 +103,7 @@ function* copyRetainedRecords(
       continue;
     }
     const timestampDelta = header.baseTimestamp + records.timestampDelta - horizonMs;
-    // Record timestamps are not validated on produce, so the new delta may be out of range.
+    // Record timestamps have no lower limit, so the new delta may be out of range.
     if (!Number.isSafeInteger(timestampDelta)) return undefined;
     slices.push(encodeRecordPrefix(records, timestampDelta));
     slices.push(records.bytes.subarray(records.bodyAt, records.end));

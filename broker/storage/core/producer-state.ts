@@ -49,6 +49,8 @@ export interface ProducerBatch {
   readonly maxTimestamp: number;
   /** Absent means that no attribute is set. */
   readonly attributes?: number;
+  /** Accepts any sequence from a producer that the log may have forgotten, as Kafka's clients expect. */
+  readonly mayResume?: boolean;
 }
 
 export interface ProducerSnapshot {
@@ -59,6 +61,8 @@ export interface ProducerSnapshot {
   readonly producers: PackedProducers;
   /** Absent if the log has never held a transaction. */
   readonly transactions?: TransactionSnapshot | undefined;
+  /** Set once any producer has expired or been evicted. */
+  readonly hasForgotten?: true | undefined;
 }
 
 /** A producer's state in one partition, as Kafka's DescribeProducers reports it. */
@@ -104,10 +108,12 @@ export class ProducerState {
   /** The producer of the last batch, which usually sends the next one too. */
   #latest: KnownProducer | undefined;
   #largestTimestamp: number;
+  #hasForgotten: true | undefined;
 
   constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
     this.#settings = settings;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
+    this.#hasForgotten = snapshot?.hasForgotten;
     this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
     if (snapshot?.transactions === undefined) return;
     this.#transactions = new TransactionIndex(snapshot.transactions);
@@ -138,10 +144,17 @@ export class ProducerState {
     );
   }
 
-  /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
-  check(batch: ProducerBatch): SequenceVerdict {
+  /**
+   * Validates a batch's epoch and sequence without changing any state. Ignores its base offset.
+   * If the log has `deletedRecords`, this replica may never have seen their producers.
+   */
+  check(batch: ProducerBatch, deletedRecords = false): SequenceVerdict {
     if (batch.producerId < 0) return append;
-    const entry = this.#findUnexpired(batch.producerId);
+    const entry = batch.mayResume
+      ? this.#find(batch.producerId)
+      : this.#findUnexpired(batch.producerId);
+    if (entry === undefined && batch.mayResume && (this.#hasForgotten || deletedRecords))
+      return append;
     if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
     if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
     // A marker ends everything since the transaction's first batch, so nothing else may come between.
@@ -204,6 +217,7 @@ export class ProducerState {
       largestTimestamp: this.#largestTimestamp,
       producers: this.#packUnexpired(),
       transactions: this.#transactions?.snapshot(),
+      hasForgotten: this.#hasForgotten,
     };
   }
 
@@ -253,8 +267,10 @@ export class ProducerState {
       sinceMs,
     );
     // Free the memory of the expired producers too.
-    if (producers.count < this.#count + this.#inTransaction.size)
+    if (producers.count < this.#count + this.#inTransaction.size) {
       this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
+      this.#hasForgotten = true;
+    }
     return producers;
   }
 
@@ -289,6 +305,7 @@ export class ProducerState {
   #evictOldest(): void {
     if (this.#packed.count > 0) {
       this.#packed.removeOldest();
+      this.#hasForgotten = true;
       return;
     }
     const [oldest] = this.#recent.keys();
@@ -297,6 +314,7 @@ export class ProducerState {
 
   #forget(producerId: number): void {
     this.#recent.delete(producerId);
+    this.#hasForgotten = true;
     if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
 }

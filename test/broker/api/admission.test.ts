@@ -8,16 +8,16 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcHeaders, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
+import { batchOfSize } from '../../proto/records/records.ts';
 import { stall } from '../../proto/runtime/stall.ts';
 import { imageWithTopics } from '../coordinator/group/group-builders.ts';
 import { startLeader } from '../replication/support/leader-fixture.ts';
-import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { apiFixture, FakeMetadata, serveGroups, singlePartition } from './api-fixture.ts';
 
 const target = { topicId: topic, topic: '', partition: partitionNumber(0) };
 const read = { ...target, offset: offset(0), maxBytes: 0, tag: 0 };
-const bytes = batch({ baseOffset: 0 });
+const bytes = batchOfSize(0);
 const write = {
   requestId: 1,
   acks: 'leader',

@@ -43,6 +43,11 @@ export function encode(records: readonly PeerRecord[], seal: BatchSeal = unseque
   return builder.seal(seal);
 }
 
+/** A batch of one record whose value has `valueBytes` bytes. */
+export function batchOfSize(valueBytes: number, seal: BatchSeal = unsequenced): Buffer {
+  return encode([{ timestamp: 1, key: null, value: Buffer.alloc(valueBytes), headers: {} }], seal);
+}
+
 export function decode(bytes: Buffer): PeerRecord[] | BatchError {
   const header = nextBatch(bytes, 0);
   if (header.kind === 'damaged') return header.error;

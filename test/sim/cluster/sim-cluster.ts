@@ -60,6 +60,7 @@ export class SimCluster {
         settings: new Map([
           ['roles', roles],
           ['quorum', quorum],
+          ...(swarm.hasRacks ? [['rack', `rack-${index + 1}`] as const] : []),
           ['session-ms', String(swarm.sessionMs)],
           ['heartbeat-ms', String(swarm.heartbeatMs)],
           ['election-ms', String(swarm.electionMs)],

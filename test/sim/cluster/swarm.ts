@@ -116,6 +116,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly usesLocks?: boolean;
   /** Size of the change history that a controller keeps for brokers. Never drawn at random. */
   readonly metadataHistoryBytes?: number;
+  /** Puts node N in `rack-N`. Never drawn at random. */
+  readonly hasRacks?: boolean;
   /** Extra settings for every node. Never drawn at random. */
   readonly settings?: Readonly<Record<string, string>>;
 }

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { noTopicId } from '../../../../broker/api/hosted-partitions.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
@@ -168,9 +169,13 @@ describe('fetching plain records', () => {
     expect(await run(read(via(1), [0]))).toMatchObject([{ nextOffset: 10_000, caughtUp: false }]);
   });
 
-  it('returns the records before a decompression bomb and says how to skip it', async () => {
+  it('returns the records before one that is too large and says how to skip it', async () => {
     const { run, via, writeCompressed } = await setUp();
-    for (const value of ['before', Buffer.alloc(65 * 2 ** 20), 'after'])
+    for (const value of [
+      'before',
+      Buffer.concat([randomBytes(20_000), Buffer.alloc(9 * 2 ** 20)]),
+      'after',
+    ])
       await writeCompressed(2, [value]);
     const [result] = await run(read(via(1), [0]));
     expect(result).toMatchObject({

@@ -12,9 +12,9 @@ import { partitionNumber } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { ServerStream, ServerUnary } from '../../../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
+import { batchOfSize } from '../../../proto/records/records.ts';
 import { liveBufferBytes, liveCount, liveHeapBytes } from '../../../support/live-heap.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
-import { batch } from '../../storage/batches.ts';
 import { topic } from '../../storage/log-world.ts';
 import { apiFixture, fakePartitions, singlePartition } from '../api-fixture.ts';
 
@@ -38,7 +38,7 @@ async function stalledNode(overrides = writeLimits) {
   const dial = (host: string): RpcChannel =>
     rpc.network.host(host, rpc.time.clockFor(host)).connector.connect(address, 'test');
   const sequenced = (baseSequence: number): ProduceRequest => {
-    const bytes = batch({ baseOffset: 0, producerId: 7, producerEpoch: 0, baseSequence });
+    const bytes = batchOfSize(0, { producerId: 7, producerEpoch: 0, baseSequence });
     return request([{ batchBytes: bytes.length }], [bytes]);
   };
   const level = { acks: 'semi-sync', replicas: 0, timeoutMs: 120_000 } as const;
@@ -208,7 +208,7 @@ describe('produce requests awaiting acknowledgement', () => {
 
   it('pauses a stream with too many unacknowledged bytes, and resumes it after acknowledgement', async () => {
     const { driver, commit, settle, request, dial } = await stalledNode();
-    const bytes = batch({ baseOffset: 0, payload: 1e6 });
+    const bytes = batchOfSize(1e6);
     const received: string[] = [];
     const stream = openStream(dial('c'), received);
     for (let at = 0; at < 22; at++) {

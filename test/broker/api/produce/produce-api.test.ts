@@ -6,10 +6,13 @@ import {
 } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { unsequenced } from '../../../../proto/records/batch-builder.ts';
+import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
+import { batchOfSize } from '../../../proto/records/records.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { metadata } from '../../replication/core/builders.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
-import { batch } from '../../storage/batches.ts';
+import { batch as fillerBatch } from '../../storage/batches.ts';
 import { topic } from '../../storage/log-world.ts';
 import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
 
@@ -27,7 +30,7 @@ describe('produce retries', () => {
     const channel = await rpc.start();
     const send = async (baseSequence: number, expectedOffset?: number) => {
       const sequence = { producerId: 7, producerEpoch: 0, baseSequence };
-      const bytes = batch({ baseOffset: 0, payload: 5_000, ...sequence });
+      const bytes = batchOfSize(5_000, sequence);
       const write = { topicId: topic, topic: '', partition: partitionNumber(0), records: [] };
       const expected =
         expectedOffset === undefined ? {} : { expectedOffset: offset(expectedOffset) };
@@ -91,11 +94,45 @@ describe('produce retries', () => {
   });
 });
 
+describe('produce validation', () => {
+  it('rejects malformed records and appends the other batches of the request in order', async () => {
+    const { world, driver } = await startLeader();
+    const rpc = apiFixture({ partitions: singlePartition(driver) });
+    const channel = await rpc.start();
+    const batches = [
+      batchOfSize(1e6, { ...unsequenced, codec: gzipCodec }),
+      fillerBatch({ baseOffset: 0 }),
+      batchOfSize(1),
+    ];
+    const partitions = batches.map(({ length }) => ({
+      topicId: topic,
+      topic: '',
+      partition: partitionNumber(0),
+      records: [],
+      batchBytes: length,
+    }));
+    const reply = channel.unary(
+      produceService.produce,
+      { requestId: 1, acks: 'leader', timeoutMs: 0, partitions, batches },
+      { deadlineMs: 60_000 },
+    );
+    await rpc.time.advance(10);
+    await world.settle();
+    expect(
+      (await rpc.settled(reply)).partitions.map(({ outcome }) => outcome?.value),
+    ).toMatchObject([
+      { baseOffset: 1 },
+      { code: 'INVALID_RECORD', maybeWritten: false },
+      { baseOffset: 2 },
+    ]);
+  });
+});
+
 describe('produce buffer retention', () => {
-  const small = batch({ baseOffset: 0, payload: 10 });
-  const large = batch({ baseOffset: 0, payload: 100_000 });
+  const small = batchOfSize(3);
+  const large = batchOfSize(100_000);
   const sequence = { producerId: 7, producerEpoch: 0, baseSequence: 0 };
-  const repeated = batch({ baseOffset: 0, payload: 100_000, ...sequence });
+  const repeated = batchOfSize(100_000, sequence);
 
   function writeOf(bytes: Buffer, more: Partial<PartitionWrite> = {}): PartitionWrite {
     const to = { topicId: topic, topic: '', partition: partitionNumber(0) };

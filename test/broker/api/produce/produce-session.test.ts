@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { batchOfSize } from '../../../proto/records/records.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
-import { batch } from '../../storage/batches.ts';
 import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
 
 describe('ProduceSession backpressure', () => {
@@ -47,14 +47,14 @@ describe('ProduceSession during shutdown', () => {
       const partitions = [{ ...target, records: [], batchBytes: bytes.length }];
       stream.send({ requestId, acks: 'all', timeoutMs: 0, batches: [bytes], partitions });
     };
-    write(1, batch({ baseOffset: 0 }));
+    write(1, batchOfSize(1));
     await rpc.time.advance(10);
     await world.settle();
     const stopped = rpc.server.stop(1_000);
     await rpc.time.advance(10);
     expect(received).toEqual([]);
 
-    write(2, batch({ baseOffset: 0 }));
+    write(2, batchOfSize(1));
     await commit();
     await rpc.settled(stopped);
     await rpc.time.advance(10);

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
+import { batchOfSize } from '../../../proto/records/records.ts';
 import { apiFixture, singlePartition } from '../../api/api-fixture.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
-import { batch } from '../../storage/batches.ts';
 import { topic } from '../../storage/log-world.ts';
 
 describe('Produce request defaults', () => {
@@ -11,7 +11,7 @@ describe('Produce request defaults', () => {
     const { world, driver, commit } = await startLeader();
     const rpc = apiFixture({ partitions: singlePartition(driver) });
     const channel = await rpc.start();
-    const bytes = batch({ baseOffset: 0 });
+    const bytes = batchOfSize(0);
     const target = { topicId: topic, topic: '', partition: partitionNumber(0), records: [] };
     const partitions = [{ ...target, batchBytes: bytes.length }];
     const request = { requestId: 1, acks: 'unspecified', timeoutMs: 0, batches: [bytes] } as const;
@@ -33,7 +33,7 @@ describe('Produce request defaults', () => {
 });
 
 describe('Produce request validation', () => {
-  const bytes = batch({ baseOffset: 0 });
+  const bytes = batchOfSize(0);
   const { length } = bytes;
   const records = [{ value: Buffer.from('v'), headers: [] }];
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
+import { decodeProducers, encodeProducers } from '../../../../broker/storage/log-metadata.ts';
 
 describe('ProducerState', () => {
   const settings = { expiryMs: 1000, maxProducers: 3 };
@@ -47,6 +48,21 @@ describe('ProducerState', () => {
     expect(state.check(sent(5, 0, 1))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
     const restored = new ProducerState(settings, state.snapshot(10));
     expect(restored.check(sent(0, 0, 2))).toEqual(state.check(sent(0, 0, 2)));
+  });
+
+  it('lets an unknown producer resume only once some producer is forgotten, also after a restart', () => {
+    const resuming = (producerId: number) => ({ ...sent(5, 0, producerId), mayResume: true });
+    const state = new ProducerState(settings);
+    state.apply(sent(0, 0, 1, 10), 0);
+    expect(state.check(resuming(9))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
+    state.apply(sent(0, 5, 2, 2000), 0);
+    expect(state.check(resuming(1))).toEqual({ kind: 'append' });
+    const restored = new ProducerState(
+      settings,
+      decodeProducers(encodeProducers(state.snapshot(10))),
+    );
+    expect(restored.check(resuming(1))).toEqual({ kind: 'append' });
+    expect(restored.describe()).toMatchObject([{ producerId: 2 }]);
   });
 
   it('treats an expired producer that restarts as new, with or without a snapshot in between', () => {

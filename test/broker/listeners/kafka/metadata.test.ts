@@ -1,0 +1,47 @@
+import { describe, expect, it } from 'vitest';
+import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
+import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
+import { metadataApi } from '../../../../proto/kafka/messages/records.ts';
+import { recordsFixture, topic } from './records-fixture.ts';
+
+describe('Metadata', () => {
+  it('lists all topics for null, and for an empty list only in version 0', async () => {
+    const { send } = await recordsFixture();
+    const orders = expect.objectContaining({ name: topic });
+    expect((await send(metadataApi, 12, { topics: null })).topics).toContainEqual(orders);
+    expect((await send(metadataApi, 0, { topics: [] })).topics).toContainEqual(orders);
+    expect(await send(metadataApi, 12, { topics: [] })).toMatchObject({
+      topics: [],
+      controllerId: 2,
+      brokers: { length: 3 },
+    });
+  });
+
+  it('describes each requested topic once, and creates none by default', async () => {
+    const { send } = await recordsFixture();
+    const topics = [topic, topic, 'missing', 'not valid'].map((name) => ({ name }));
+    expect((await send(metadataApi, 12, { topics })).topics).toMatchObject([
+      { errorCode: 0, partitions: [{ leaderId: 2, leaderEpoch: 1, replicaNodes: [2, 3] }] },
+      { errorCode: kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION },
+      { errorCode: kafkaErrors.INVALID_TOPIC_EXCEPTION },
+    ]);
+  });
+
+  it('lists the groups topic as an unreadable __consumer_offsets, and reserves only exact names', async () => {
+    const { send, fetch, run, client, time } = await recordsFixture();
+    const name = '__consumer_offsets';
+    await send(findCoordinatorApi, 0, { key: 'billing' });
+    await time.advance(1000);
+    expect((await send(metadataApi, 12, { topics: [{ name }] })).topics).toMatchObject([
+      { name, isInternal: true },
+    ]);
+    expect(await fetch({}, { topics: [{ topic: name, partitions: [{}] }] })).toMatchObject({
+      errorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED,
+    });
+    for (const reserved of [name, '_.locks'])
+      await expect(
+        run(client.admin.createTopic({ name: reserved, partitions: 1 })),
+      ).rejects.toMatchObject({ code: 'INVALID_TOPIC' });
+    await run(client.admin.createTopic({ name: '__debezium-heartbeat.shop', partitions: 1 }));
+  });
+});

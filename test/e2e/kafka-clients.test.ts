@@ -1,0 +1,192 @@
+/** Unmodified Kafka clients against a real cluster. */
+import * as platformatic from '@platformatic/kafka';
+import kafkajs from 'kafkajs';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
+import { type Client, connect } from '../../client/index.ts';
+import { produceApi } from '../../proto/kafka/messages/records.ts';
+import { unsequenced } from '../../proto/records/batch-builder.ts';
+import { gzipCodec } from '../../proto/records/compression/gzip.ts';
+import { produceRequest } from '../broker/listeners/kafka/records-fixture.ts';
+import { batchOfSize } from '../proto/records/records.ts';
+import { KafkaTestClient } from '../support/kafka-client.ts';
+
+let cluster: Cluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startCluster();
+  client = await connect({ brokers: cluster.brokers });
+});
+
+afterAll(async () => {
+  await client.close();
+  await cluster.close();
+});
+
+interface Row {
+  readonly key: string | null;
+  readonly value: string | null;
+  readonly timestamp: number;
+  readonly trace: string | null;
+}
+
+const startMs = Date.now();
+const patience = { timeout: 30_000 };
+const text = (bytes: unknown) => (bytes === null || bytes === undefined ? null : String(bytes));
+
+function rows(from: number, count: number) {
+  return Array.from({ length: count }, (_, index) => from + index).map((n) => ({
+    key: n % 3 === 0 ? null : `clé ${n}`,
+    value: n % 5 === 4 ? null : `value ${n}`,
+    timestamp: startMs + n,
+    trace: `trace ${n}`,
+  }));
+}
+
+/** An idempotent producer, and a group consumer that files the records by offset. */
+type Driver = (
+  topic: string,
+  received: Row[],
+) => Promise<(batch: ReturnType<typeof rows>) => Promise<unknown>>;
+
+const driveKafkajs: Driver = async (topic, received) => {
+  const kafka = new kafkajs.Kafka({
+    brokers: [...cluster.brokers],
+    logLevel: kafkajs.logLevel.NOTHING,
+  });
+  const producer = kafka.producer({ idempotent: true });
+  const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
+  onTestFinished(
+    async () => void (await Promise.all([producer.disconnect(), consumer.disconnect()])),
+  );
+  await Promise.all([producer.connect(), consumer.connect()]);
+  await consumer.subscribe({ topic, fromBeginning: true });
+  await consumer.run({
+    async eachMessage({ message: { offset, key, value, timestamp, headers } }) {
+      received[Number(offset)] = {
+        key: text(key),
+        value: text(value),
+        timestamp: Number(timestamp),
+        trace: text(headers?.['trace']),
+      };
+    },
+  });
+  return (batch) =>
+    producer.send({
+      topic,
+      compression: kafkajs.CompressionTypes.GZIP,
+      messages: batch.map(({ trace, timestamp, ...row }) => ({
+        ...row,
+        timestamp: String(timestamp),
+        headers: { trace },
+      })),
+    });
+};
+
+/** Version 1 of this client retries only the broker that failed, so the application must start over. */
+const drivePlatformatic: Driver = async (topic, received) => {
+  const options = {
+    clientId: topic,
+    bootstrapBrokers: [...cluster.brokers],
+    autocreateTopics: true,
+    retries: 5,
+    retryDelay: 100,
+  };
+  const producer = new platformatic.Producer({
+    ...options,
+    idempotent: true,
+    compression: 'lz4',
+    serializers: platformatic.stringSerializers,
+  });
+  const consumer = new platformatic.Consumer({
+    ...options,
+    groupId: topic,
+    maxWaitTime: 100,
+    autocommit: false,
+    deserializers: platformatic.stringDeserializers,
+  });
+  onTestFinished(async () => void (await Promise.all([producer.close(), consumer.close(true)])));
+  await producer.metadata({ topics: [topic], autocreateTopics: true });
+  const consume = async (): Promise<void> => {
+    if (consumer.closed) return;
+    consumer.clearMetadata();
+    for await (const { offset, key, value, timestamp, headers } of await consumer.consume({
+      topics: [topic],
+      mode: 'earliest',
+    }))
+      received[Number(offset)] = {
+        key: key || null,
+        value: value || null,
+        timestamp: Number(timestamp),
+        trace: text(headers.get('trace')),
+      };
+  };
+  void vi.waitFor(consume, { timeout: 60_000 });
+  return (batch) =>
+    vi.waitFor(() => {
+      producer.clearMetadata();
+      return producer.send({
+        messages: batch.map(({ key, value, trace, timestamp }) => ({
+          topic,
+          ...(key && { key }),
+          ...(value && { value }),
+          timestamp: BigInt(timestamp),
+          headers: { trace },
+        })),
+      });
+    }, patience);
+};
+
+async function readNatively(topic: string): Promise<Row[]> {
+  const read: Row[] = [];
+  for await (const record of client.reader({ topic, from: 'earliest', to: 'latest' }))
+    read.push({
+      key: text(record.key),
+      value: text(record.value),
+      timestamp: record.timestamp,
+      trace: text(record.header('trace')),
+    });
+  return read;
+}
+
+describe('a pipelining Kafka producer', () => {
+  it('keeps its order when some batches are validated on the worker thread', async () => {
+    await client.admin.createTopic({ name: 'orders', assignment: [[1]] });
+    await client.producer().send({ topic: 'orders', value: 'first' });
+    using connection = await KafkaTestClient.connect(cluster.brokers[0] ?? '');
+    const batches = [2e6, 1, 1e6, 1].map((bytes) =>
+      batchOfSize(bytes, { ...unsequenced, codec: gzipCodec }),
+    );
+    const results = await Promise.all(
+      batches.map((batch) => connection.send(produceApi, 9, produceRequest(batch))),
+    );
+    expect(results.map(({ responses }) => responses[0]?.partitionResponses[0]?.baseOffset)).toEqual(
+      [1, 2, 3, 4],
+    );
+  });
+});
+
+describe.each([
+  ['kafkajs', driveKafkajs],
+  ['platformatic', drivePlatformatic],
+])('%s', (topic, drive) => {
+  it('creates its topic, survives a leader failover and sees the same records as the native client', async () => {
+    const received: Row[] = [];
+    const send = await drive(topic, received);
+    await send(rows(0, 10));
+    const native = client.producer({ compression: 'gzip' });
+    await Promise.all(
+      rows(10, 10).map(({ trace, ...row }) => native.send({ topic, ...row, headers: { trace } })),
+    );
+    await expect.poll(() => received, patience).toEqual(rows(0, 20));
+
+    const leader = (await client.admin.describeTopic(topic)).partitions[0]?.leader ?? 0;
+    await Promise.all([send(rows(20, 10)), cluster.kill(leader)]);
+    await send(rows(30, 10));
+    await expect.poll(() => received, patience).toEqual(rows(0, 40));
+    expect(await readNatively(topic)).toEqual(rows(0, 40));
+    await cluster.restart(leader);
+    await cluster.ready();
+  }, 60_000);
+});
