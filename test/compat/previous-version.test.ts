@@ -1,8 +1,8 @@
 /** Mixes this version with a real level-1 build, whose compiled checkout is in PREVIOUS_BUILD. */
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
+import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
@@ -11,8 +11,11 @@ import { expectLosslessRestarts } from '../golden/rolling-restart.ts';
 const executable = 'dist/broker/main/highwater.cjs';
 const { PREVIOUS_BUILD: previous = '' } = process.env;
 
-it('upgrades one node at a time, and can roll back until the level is finalized', async (context) => {
-  context.skip(previous === '', 'set PREVIOUS_BUILD to a compiled checkout of a level-1 version');
+beforeEach((context) =>
+  context.skip(previous === '', 'set PREVIOUS_BUILD to a compiled checkout of a level-1 version'),
+);
+
+it('upgrades one node at a time, and can roll back until the level is finalized', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-versions-'));
   // Nodes start through this link, so it selects the version of the next start.
   const program = join(directory, 'highwater.cjs');
@@ -25,7 +28,7 @@ it('upgrades one node at a time, and can roll back until the level is finalized'
   };
   await select('previous');
   const cluster = await ProcessCluster.start({ nodes: 3, directory, program });
-  context.onTestFinished(() => cluster.stop());
+  onTestFinished(() => cluster.stop());
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 3 });
 
@@ -62,3 +65,24 @@ it('upgrades one node at a time, and can roll back until the level is finalized'
   outdated.start();
   await expect(outdated.ready()).rejects.toThrow('level 2');
 });
+
+it.for([1, 3])(
+  'forms a cluster at level 1 if voter %i runs the previous version',
+  async (outdated) => {
+    const directory = await mkdtemp(join(tmpdir(), 'highwater-versions-'));
+    const program = join(directory, 'launcher.cjs');
+    const programs = [1, 2, 3].map((node) =>
+      node === outdated ? resolve(previous, executable) : packagePath(executable),
+    );
+    await writeFile(
+      program,
+      `require(${JSON.stringify(programs)}[process.argv[process.argv.indexOf('--node-id') + 1] - 1]);`,
+    );
+    const cluster = await ProcessCluster.start({ nodes: 3, directory, program });
+    onTestFinished(() => cluster.stop());
+    for (const broker of cluster.brokers) {
+      await using client = await connect({ brokers: [broker] });
+      expect(await client.admin.describeCluster()).toMatchObject({ featureLevel: 1 });
+    }
+  },
+);

@@ -29,7 +29,13 @@ const write = {
 const forwarded = [
   ...(['createTopic', 'deleteTopic', 'alterTopic', 'addPartitions'] as const),
   ...(['drainBroker', 'removeBroker', 'electLeader', 'reassignPartition'] as const),
-  ...(['changeVoter', 'transferController', 'finaliseFeatures'] as const),
+  ...([
+    'changeVoter',
+    'transferController',
+    'finaliseFeatures',
+    'previewFeatures',
+    'alterBroker',
+  ] as const),
 ];
 
 type Send = (channel: RpcChannel, headers: RpcHeaders) => Promise<unknown>;
