@@ -22,7 +22,7 @@ import type { GroupCoordinator } from '../../coordinator/group/group-coordinator
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { TransactionClaim } from '../../coordinator/transaction/participant-guard.ts';
-import { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
+import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';

@@ -19,7 +19,7 @@ import {
 } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
 import { pollEpochs } from '../../coordinator/group/core/polling.ts';
-import { GroupShard } from '../../coordinator/group/group-shard.ts';
+import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import { classicPartitions } from '../../coordinator/group/subscriptions.ts';
 import { type AssignedPartitions, groupKeysByTopic } from './topic-partitions.ts';
 

@@ -3,9 +3,10 @@
  * for a rebalance, and the timers. Clients repeat those requests at the next coordinator.
  */
 
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { type CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
+import type { ShardWriter } from '../runtime/shard-writer.ts';
+import { type CommitCallback } from '../runtime/shard-writer.ts';
 import {
   type ClassicJoin,
   type ClassicSender,
@@ -69,8 +70,8 @@ export interface ClassicView extends Omit<ClassicHead, 'phase'> {
 }
 
 interface Waiter {
-  resolve(view: ClassicView): void;
-  reject(error: HighwaterError): void;
+  readonly resolve: (view: ClassicView) => void;
+  readonly reject: (error: HighwaterError) => void;
 }
 
 /** One phase of a rebalance. It has at most one waiting request per member. */

@@ -9,11 +9,13 @@
  * | `["o", group, topic id, partition]` | committed offset |
  * | `["p", group, topic id, partition, producer id]` | offset in an unfinished transaction |
  */
-import {
+import type {
   ClassicMemberState,
+  PendingOffset,
+} from '../../../proto/generated/highwater/group/v1/records.ts';
+import {
   GroupRecord as GroupRecordMessage,
   type PartitionKey as PartitionKeyMessage,
-  PendingOffset,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { isUuid, type ProducerId, producerId, topicId } from '../../../proto/model/ids.ts';

@@ -93,7 +93,8 @@ export function groupTopics(group: GroupState, image: MetadataImage): Set<TopicI
     subscriptions.push({ topics, pattern: '' });
   }
   // Equal subscriptions resolve to the same array, so the set visits each only once.
-  const resolved = new Set(subscriptions.map(topicCatalog(image).resolve));
+  const catalog = topicCatalog(image);
+  const resolved = new Set(subscriptions.map((subscription) => catalog.resolve(subscription)));
   return new Set([...resolved].flatMap((topics) => topics.map(({ topicId }) => topicId)));
 }
 

@@ -23,7 +23,8 @@ import type { GroupType } from '../../coordinator/group/core/group-state.ts';
 import { groupError } from './errors.ts';
 import { operationBits } from './operations.ts';
 import { servePerKey } from './per-key.ts';
-import { type KafkaContext, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext } from './router.ts';
 
 type ClassicGroup = ElementOf<ResponseOf<typeof describeGroupsApi>['groups']>;
 type ConsumerGroup = ElementOf<ResponseOf<typeof consumerGroupDescribeApi>['groups']>;

@@ -9,12 +9,13 @@ import {
 } from '../../../proto/kafka/messages/groups.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { MembershipApi } from '../../api/group/membership-api.ts';
+import type { MembershipApi } from '../../api/group/membership-api.ts';
 import { type ClassicSender, protocolMetadata } from '../../coordinator/group/core/classic.ts';
 import { groupError, groupErrorCode } from './errors.ts';
 import { toTopicPartitions } from './group-offsets.ts';
 import { toTopicRef } from './partitions.ts';
-import { type KafkaContext, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext } from './router.ts';
 
 /** A backstop only: the group's rebalance timeout, which other members also set, ends the wait. */
 const maxRebalanceWaitMs = 3_600_000;
@@ -27,7 +28,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
     fail: (error, { memberId }) => ({
       ...groupError(error),
       protocolName: '',
-      memberId: String(error.facts['member'] ?? memberId),
+      memberId: error.facts['member'] ?? memberId,
     }),
     timeoutMs: () => maxRebalanceWaitMs,
   });

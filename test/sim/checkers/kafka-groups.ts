@@ -53,7 +53,7 @@ export class KafkaGroupChecker {
     partition: string,
     member: string,
     epoch: number,
-  ): { offset: number; end(outcome: CommitOutcome): void } {
+  ): { offset: number; end: (outcome: CommitOutcome) => void } {
     const owner = this.#owners.get(partition);
     const attempt: Attempt = { outcome: 'unknown', endedAt: Number.POSITIVE_INFINITY };
     const offset = this.#attempts.push(attempt) - 1;

@@ -164,12 +164,8 @@ describe('group descriptions', () => {
   });
 
   it('show a native group to old and new Kafka clients', async () => {
-    await run(
-      client
-        .consumer({ group: 'native', topics: ['orders'], from: 'earliest' })
-        [Symbol.asyncIterator]()
-        .next(),
-    );
+    const consumer = client.consumer({ group: 'native', topics: ['orders'], from: 'earliest' });
+    await run(consumer[Symbol.asyncIterator]().next());
     expect(
       (await send(listGroupsApi, 5, { typesFilter: ['Consumer'], statesFilter: ['STABLE'] }))
         .groups,

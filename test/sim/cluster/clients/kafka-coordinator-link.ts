@@ -3,7 +3,7 @@ import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
 import type { Decoded, Encodable, KafkaApi } from '../../../../proto/kafka/schema.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import type { MemoryRpcHost } from '../../../support/rpc/memory-rpc-network.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 

@@ -9,16 +9,16 @@ import {
 } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { offsetFetchApi } from '../../../../proto/kafka/messages/groups.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
+import type { SimKafkaMember } from './kafka-members.ts';
 import {
   type Claim,
   memberTimeoutMs,
   SimClassicMember,
-  SimKafkaMember,
   SimPollingMember,
 } from './kafka-members.ts';
 

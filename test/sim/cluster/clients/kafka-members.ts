@@ -16,9 +16,9 @@ import {
   syncGroupApi,
 } from '../../../../proto/kafka/messages/groups.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
-import { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
+import type { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import type { World } from '../../world.ts';
-import { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
+import type { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
 
 export interface KafkaMemberOptions {
   readonly world: World;
@@ -29,7 +29,7 @@ export interface KafkaMemberOptions {
   readonly name: string;
   readonly instance: string | null;
   readonly topics: readonly string[];
-  partitions(): readonly PartitionKey[];
+  readonly partitions: () => readonly PartitionKey[];
 }
 
 /** A partition, with the identity under which a member has owned it. */
