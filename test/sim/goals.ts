@@ -112,3 +112,12 @@ export const quorumGoals: readonly string[] = [
   'propose OUTCOME_UNKNOWN',
   'propose NOT_CONTROLLER',
 ];
+
+export const kafkaGoals: readonly string[] = [
+  'kafka ack',
+  'kafka produce unanswered',
+  'kafka produce NOT_LEADER_OR_FOLLOWER',
+  'kafka produce REQUEST_TIMED_OUT',
+  'kafka fetch FENCED_LEADER_EPOCH',
+  'kafka position validated',
+];

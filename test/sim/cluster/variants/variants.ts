@@ -1,6 +1,6 @@
 /** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { kafkaGroupGoals } from '../../goals.ts';
+import { kafkaGoals, kafkaGroupGoals } from '../../goals.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
@@ -22,6 +22,7 @@ export const variants = {
   kafka: {
     description: "add an idempotent producer and a consumer that use Kafka's protocol",
     reshape: (swarm) => ({ ...swarm, usesKafka: true }),
+    goals: kafkaGoals,
   },
   'over-budget': {
     description: 'lose more disks than the guarantees cover; partitions must halt and log why',
