@@ -176,7 +176,13 @@ function compileField({ type, nullableFrom }: FieldSpec, format: Format): Codec 
       const codec = compileStruct(type.fields, format);
       return isNullable ? nullableStruct(codec) : codec;
     }
-    default:
+    case 'bool':
+    case 'int8':
+    case 'int16':
+    case 'int32':
+    case 'int64':
+    case 'float64':
+    case 'uuid':
       return scalarCodecs[type.kind];
   }
 }

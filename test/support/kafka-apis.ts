@@ -8,15 +8,15 @@ import * as shareGroups from '../../proto/kafka/messages/share-groups.ts';
 import * as transactions from '../../proto/kafka/messages/transactions.ts';
 import type { FieldSpec, Fields, KafkaApi } from '../../proto/kafka/schema.ts';
 
-export const kafkaApis: readonly KafkaApi[] = Object.values({
-  ...admin,
-  ...connection,
-  ...groups,
-  ...records,
-  ...security,
-  ...shareGroups,
-  ...transactions,
-});
+export const kafkaApis: readonly KafkaApi[] = [
+  ...Object.values(admin),
+  ...Object.values(connection),
+  ...Object.values(groups),
+  ...Object.values(records),
+  ...Object.values(security),
+  ...Object.values(shareGroups),
+  ...Object.values(transactions),
+];
 
 export function versionsOf({ versions: [min, max] }: KafkaApi): number[] {
   return Array.from({ length: max - min + 1 }, (_, index) => min + index);

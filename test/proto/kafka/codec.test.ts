@@ -101,7 +101,7 @@ describe('Kafka codecs', () => {
 
   it('limit the elements of all lists together', () => {
     const fields = { lists: array(array(int8)) };
-    const half = new Array<number>(maxMessageElements / 2).fill(0);
+    const half = [...Buffer.alloc(maxMessageElements / 2)];
     expect(() => decodeHex(fields, encodeHex(fields, { lists: [half, half] }))).toThrow(
       'elements in total',
     );
