@@ -10,7 +10,8 @@
  * Storage IDs and the proposal are durable before they are sent, so a crash at any point leads to
  * the same cluster.
  */
-import { type Formation, MeetResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { MeetResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
+import { type Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
 import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { defaultLinkTimings } from '../../proto/link/timings.ts';

@@ -1,4 +1,4 @@
-import { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import type { LogEntry } from '../raft/core/log.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { readReplica, waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
+import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { Client, PartitionRef } from '../../client/index.ts';
 

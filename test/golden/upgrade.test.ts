@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { readReplica } from '../../broker/testing/cluster-view.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
+import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import { connect } from '../../client/index.ts';
 import {
   createPartitionsApi,

@@ -1,5 +1,4 @@
 /** Edits to the settings of topics and brokers. */
-import { ListEdits } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
@@ -19,7 +18,7 @@ export interface SettingEdits {
   readonly set: ReadonlyMap<string, string>;
   readonly reset: readonly string[];
   readonly resetOthers?: boolean | undefined;
-  readonly lists?: ListEdits | undefined;
+  readonly lists?: Readonly<Record<'append' | 'subtract', ReadonlyMap<string, string>>> | undefined;
 }
 
 /** Returns the edited settings. The caller validates their values. */

@@ -14,7 +14,7 @@ import { clusterError, kafkaError, metadataError } from '../errors.ts';
 import { clusterFields } from '../metadata.ts';
 import { operationBits } from '../operations.ts';
 import { resultReader, toEndpoint, toKafkaTopicName, toTopicRef } from '../partitions.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 import { invalidRequest, requestTimeout } from './items.ts';
 
 type TopicsRequest = RequestOf<typeof describeTopicPartitionsApi>;

@@ -4,7 +4,7 @@
  * MirrorMaker copies only those settings, and Terraform compares only those with its plan.
  */
 
-import { describeConfigsApi } from '../../../../proto/kafka/messages/admin.ts';
+import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { brokerSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';

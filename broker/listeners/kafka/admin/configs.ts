@@ -6,14 +6,14 @@ import {
   incrementalAlterConfigsApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import { HighwaterError } from '../../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { SettingChanges } from '../../../api/controller-gateway.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
 import { toTopicRef } from '../partitions.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 import {
   brokerConfigEntries,
   type ConfigEntry,

@@ -11,14 +11,14 @@ import { targetReplicas } from '../../../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionOf, topicNamed } from '../../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../../../proto/model/ids.ts';
-import { AdminApi } from '../../../api/admin/admin-api.ts';
+import type { AdminApi } from '../../../api/admin/admin-api.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { quoteName } from '../../../api/hosted-partitions.ts';
 import type { PartitionImage } from '../../../api/metadata-source.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { clusterError, type KafkaError, kafkaError } from '../errors.ts';
 import { toKafkaTopicName, toTopicRef } from '../partitions.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 import { invalidRequest, replicaList, requestTimeout, runPartitions } from './items.ts';
 
 /** Empty on success. */

@@ -16,12 +16,13 @@ import {
 import { type ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { AdminApi } from '../../../api/admin/admin-api.ts';
+import type { AdminApi } from '../../../api/admin/admin-api.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { kafkaError, topicError } from '../errors.ts';
 import { toTopicRef } from '../partitions.ts';
-import { type KafkaHandler, KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
+import { type KafkaHandler } from '../router.ts';
 import { decodeSettings, topicConfigEntries } from './config-entries.ts';
 import { invalidRequest, replicaList, requestTimeout, runItems, runPartitions } from './items.ts';
 
