@@ -53,6 +53,7 @@ export interface BrokerApiOptions
   readonly lockCoordinator: LockCoordinator;
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
+  readonly lostLeaders?: ReadonlyMap<NodeId, number>;
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly random: Random;

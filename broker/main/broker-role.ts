@@ -198,6 +198,7 @@ export class BrokerRole {
       random: machine.random,
       inspectionWorker: machine.inspectionWorker,
       autoCreateTopics: this.#options.autoCreateTopics,
+      lostLeaders: this.#runtime.streams.lostLeaders,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       settings: this.#options.settings,

@@ -71,6 +71,7 @@ export class ReplicationStreams {
   readonly #options: ReplicationStreamsOptions;
   readonly #feeds = new Map<NodeId, Set<FollowerFeed>>();
   readonly #connections = new Map<NodeId, LeaderConnection>();
+  readonly #lostAtMs = new Map<NodeId, number>();
   /** The callbacks of the reachability probes in flight. */
   readonly #probes = new Map<NodeId, (() => void)[]>();
   readonly #throttle: TokenBucket;
@@ -96,6 +97,11 @@ export class ReplicationStreams {
       this.#feeds.set(peer.nodeId, (this.#feeds.get(peer.nodeId) ?? new Set()).add(feed));
       return feed.handlers;
     });
+  }
+
+  /** When the stream from each leader broke, until it reopens. It is the first sign of a crash. */
+  get lostLeaders(): ReadonlyMap<NodeId, number> {
+    return this.#lostAtMs;
   }
 
   /** Applies the rate limits that operators have set for broker `self` and its followers. */
@@ -210,13 +216,17 @@ export class ReplicationStreams {
       openLink: (handlers) =>
         endpoint.open(address, 'replication', {
           ...handlers,
-          onOpen: () => connection.backoff.reset(),
+          onOpen: () => {
+            this.#lostAtMs.delete(leader);
+            connection.backoff.reset();
+          },
         }),
       // Occasional rejections from a leader with stale metadata must not add up on a long-lived
       // link.
       onOpenAccepted: () => connection.backoff.reset(),
       onClosed: () => {
         connection.receiver = undefined;
+        if (!this.#lostAtMs.has(leader)) this.#lostAtMs.set(leader, clock.now());
         this.#backOff(leader, connection);
       },
     });

@@ -235,7 +235,8 @@ const levelOneNames = new Set([
  * of any other, and so delete records after a week despite a `retention.ms` of 2^63 - 1.
  */
 export function isLevelOneSetting(name: string, value: string): boolean {
-  const isLargeNumber = value.length > String(unlimited).length || Number(value) > unlimited;
+  const max = name === 'max.message.bytes' ? limits.maxLevelOneBatchBytes : unlimited;
+  const isLargeNumber = value.length > String(unlimited).length || Number(value) > max;
   return levelOneNames.has(name) && !isLargeNumber;
 }
 

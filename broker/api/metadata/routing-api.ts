@@ -3,6 +3,7 @@
 import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { AdminApi } from '../admin/admin-api.ts';
 import type { PartitionRead } from '../fetch/partition-reader.ts';
 import {
@@ -20,6 +21,8 @@ interface RoutingApiOptions extends MetadataApiOptions {
   readonly partitions: HostedPartitions;
   readonly admin: AdminApi;
   readonly autoCreateTopics?: boolean;
+  /** When this broker lost its connection to each leader that it follows. */
+  readonly lostLeaders?: ReadonlyMap<NodeId, number>;
 }
 
 export interface LiveCluster {
@@ -36,6 +39,8 @@ export type TopicLookup =
 
 /** How long a lookup of a missing topic may wait for the controllers. */
 const controllerWaitMs = 2000;
+/** How long after losing a leader this broker expects its successors to be elected. */
+const failoverWaitMs = 1000;
 /** Per request. The client's next request creates more. */
 const maxAutoCreatedTopics = 100;
 
@@ -79,6 +84,7 @@ export class RoutingApi {
     wantsCreation: boolean,
   ): Promise<TopicLookup[]> {
     const { clock, autoCreateTopics } = this.#options;
+    await this.#waitForFailover(context, refs);
     const lookups = refs.map((ref) => this.#lookUp(context, ref));
     if (!lookups.some(isMissing)) return lookups;
 
@@ -137,6 +143,28 @@ export class RoutingApi {
         (logStarts.get(node) ?? 0) <= read.offset
       );
     });
+  }
+
+  /**
+   * A client asks for metadata as soon as its leader crashes. If it is given the dead leader again, it
+   * backs off for much longer than the election takes, so the response waits for the result.
+   */
+  async #waitForFailover({ signal }: RequestContext, refs: readonly TopicRef[]): Promise<void> {
+    const { metadata, clock, lostLeaders = [] } = this.#options;
+    for (const [node, lostAtMs] of [...lostLeaders]) {
+      const deadlineMs = lostAtMs + failoverWaitMs;
+      if (deadlineMs <= clock.now()) continue;
+      const isAffected = (ref: TopicRef): boolean =>
+        [...(lookUpTopic(metadata.image, ref)?.partitions.values() ?? [])].some(
+          ({ leader }) => leader === node || leader === undefined,
+        );
+      await waitUntil(() => !refs.some(isAffected), {
+        clock,
+        deadlineMs,
+        signal,
+        subscribe: (wake) => metadata.watch(wake),
+      });
+    }
   }
 
   #lookUp(context: RequestContext, ref: TopicRef): TopicLookup {

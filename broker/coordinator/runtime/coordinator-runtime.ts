@@ -80,7 +80,7 @@ export function internalTopic(
     ['retention.ms', '-1'],
     ['retention.bytes', '-1'],
     ['segment.bytes', String(segmentBytes)],
-    ['max.message.bytes', String(limits.maxBatchBytes)],
+    ['max.message.bytes', String(limits.maxLevelOneBatchBytes)],
   ]);
   return { name, partitions, config };
 }

@@ -1,5 +1,6 @@
 /** Sample records, and helpers that encode and decode them with Highwater's codec. */
 import { expect } from 'vitest';
+import { limits } from '../../../proto/model/limits.ts';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { type BatchError, batchError } from '../../../proto/records/batch-error.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
@@ -36,7 +37,7 @@ export function sampleRecords(): PeerRecord[] {
 }
 
 export function encode(records: readonly PeerRecord[], seal: BatchSeal = unsequenced): Buffer {
-  const builder = new BatchBuilder({ maxBytes: 8_000_000, expectedBytes: 256 });
+  const builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes, expectedBytes: 256 });
   for (const record of records) {
     expect(builder.append(record.timestamp, record.key, record.value, record.headers)).toBe(true);
   }

@@ -173,7 +173,7 @@ describe('fetching plain records', () => {
     const { run, via, writeCompressed } = await setUp();
     for (const value of [
       'before',
-      Buffer.concat([randomBytes(20_000), Buffer.alloc(9 * 2 ** 20)]),
+      Buffer.concat([randomBytes(20_000), Buffer.alloc(11 * 2 ** 20)]),
       'after',
     ])
       await writeCompressed(2, [value]);

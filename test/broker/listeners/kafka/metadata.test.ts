@@ -27,6 +27,14 @@ describe('Metadata', () => {
     ]);
   });
 
+  it('waits for the election instead of naming a leader that has just crashed', async () => {
+    const { send, cluster } = await recordsFixture();
+    cluster.node(2)?.kill();
+    expect((await send(metadataApi, 12, { topics: [{ name: topic }] }, 3)).topics).toMatchObject([
+      { partitions: [{ leaderId: 3 }] },
+    ]);
+  });
+
   it('lists the groups topic as an unreadable __consumer_offsets, and reserves only exact names', async () => {
     const { send, fetch, run, client, time } = await recordsFixture();
     const name = '__consumer_offsets';

@@ -44,6 +44,13 @@ describe('Produce', () => {
     });
   });
 
+  it('replicates and serves batches of the largest size', async () => {
+    const { produce, fetch } = await recordsFixture({ 'max.message.bytes': '10485760' });
+    for (const bytes of [7e6, 10_485_000])
+      expect(await produce(batchOfSize(bytes))).toMatchObject({ errorCode: 0 });
+    expect((await fetch({ fetchOffset: 1 }))?.records.length).toBeGreaterThan(10_485_000);
+  });
+
   it('corrects a wrong max timestamp and the checksum', async () => {
     const { produce, fetch } = await recordsFixture();
     await produce(

@@ -66,7 +66,7 @@ describe('highwater bench', () => {
 
   test('produce rejects a --record-bytes above the batch size limit', async () => {
     const { code, err } = await run(benchProduceCommand, 'load', '--record-bytes', '99999999999');
-    expect(err).toContain('--record-bytes "99999999999": expected an integer from 1 to 8388608');
+    expect(err).toContain('--record-bytes "99999999999": expected an integer from 1 to 10485760');
     expect(code).toBe(2);
   });
 
