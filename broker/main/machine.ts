@@ -31,6 +31,7 @@ import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
 import { InspectionThread } from '../api/inspect/node/inspection-thread.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
+import type { Authenticator } from '../security/authenticator.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
   type Certificates,
@@ -50,6 +51,8 @@ export interface Machine {
   readonly logger: Logger;
   /** Replaces `logger` for the audit log, which a higher log level must not suppress. */
   readonly auditLogger?: Logger;
+  /** Replaces the configured authentication, for simulated clients that carry no real credentials. */
+  readonly authenticator?: Authenticator | undefined;
   readonly network: WireNetwork;
   /** `isReady` backs the health service, the only one open to unauthenticated clients. */
   createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): RpcServer;

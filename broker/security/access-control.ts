@@ -98,13 +98,18 @@ export function createAccessControl(
   dependencies: AuthenticatorDependencies & {
     readonly clock: Clock;
     readonly auditLogger?: Logger;
+    readonly authenticator?: Authenticator | undefined;
   },
   image: () => MetadataImage,
 ): AccessControl {
   const { clock, logger, auditLogger = logger } = dependencies;
   const knowsClients = config.requiresAuthentication || config.requiresClientCertificates;
   const audit = new AuditLog(knowsClients ? auditLogger : silentLogger, clock);
-  return new AccessControl(createAuthenticator(config, dependencies), image, audit);
+  return new AccessControl(
+    dependencies.authenticator ?? createAuthenticator(config, dependencies),
+    image,
+    audit,
+  );
 }
 
 interface AuthenticatorDependencies {

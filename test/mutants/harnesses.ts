@@ -174,6 +174,13 @@ export const harnesses: readonly Harness[] = [
     ),
   },
   {
+    name: 'acl-simulator',
+    areas: ['access'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateCluster(seed, { variants: ['acls'] })),
+    ),
+  },
+  {
     name: 'cluster-simulator',
     areas: ['replication', 'election', 'controller', 'raft'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>

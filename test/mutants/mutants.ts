@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { applyPatch, type Mutant } from './patch.ts';
+import { accessMutants } from './patches/access.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { electionMutants } from './patches/election.ts';
 import { groupMutants } from './patches/group.ts';
@@ -25,6 +26,7 @@ export const mutants: readonly Mutant[] = [
   ...raftMutants,
   ...raftStoreMutants,
   ...leaseMutants,
+  ...accessMutants,
   ...groupMutants,
   ...kafkaGroupMutants,
   ...lockMutants,

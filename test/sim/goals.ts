@@ -121,3 +121,11 @@ export const kafkaGoals: readonly string[] = [
   'kafka fetch FENCED_LEADER_EPOCH',
   'kafka position validated',
 ];
+
+export const aclGoals: readonly string[] = [
+  'tenant write admitted',
+  'tenant write denied',
+  'tenant read records',
+  'tenant saw a topic',
+  'tenant stream revoked',
+];

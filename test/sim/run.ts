@@ -44,6 +44,7 @@ const { values } = parseToolOptions(usage, {
     bridged: { type: 'boolean', default: false },
     'kafka-groups': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
+    acls: { type: 'boolean', default: false },
     locks: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },

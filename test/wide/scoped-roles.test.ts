@@ -58,11 +58,16 @@ describe('authorization with scoped roles', () => {
   it('emits a process warning when an acks=none send is denied', async () => {
     const warned = once(process, 'warning');
     await using producer = shop.producer({ acks: 'none' });
+    await admin.admin.acls.grant({
+      principal: 'User:bert',
+      topic: 'wages',
+      operations: ['describe'],
+    });
     await producer.send({ topic: 'wages', value: 'x' });
     expect(await warned).toMatchObject([
       {
         code: 'HIGHWATER_WRITE_DENIED',
-        message: expect.stringContaining('to topic "wages"') as unknown,
+        message: expect.stringContaining('on topic "wages"') as unknown,
       },
     ]);
   });

@@ -6,14 +6,15 @@ import type { UserInfo } from '../../../proto/model/users.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { AccessControl } from '../../security/access-control.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { waitForLatestMetadata } from '../metadata-source.ts';
+import { Admission } from '../admission.ts';
 import type { RequestContext } from '../request.ts';
-import { AdminApi, type AdminApiOptions } from './admin-api.ts';
+import { AdminApi } from './admin-api.ts';
 
-type AccessApiOptions = Pick<AdminApiOptions, 'admission' | 'metadata' | 'controller' | 'clock'> & {
+interface AccessApiOptions {
+  readonly admission: Admission;
   readonly access: Pick<AccessControl, 'isEnforced'>;
   readonly admin: AdminApi;
-};
+}
 
 /**
  * Queries ACLs, users and quotas. Results include every change that was committed before the
@@ -82,11 +83,10 @@ export class AccessApi {
   }
 
   async #latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {
-    this.#options.admission.authorize(context, operation, { kind: 'cluster' });
-    await waitForLatestMetadata(this.#options, context);
+    const image = await this.#options.admin.latestImage(context, operation);
     // One confirmation by the controllers wakes many requests.
     await yieldToEventLoop(context);
-    return this.#options.metadata.image;
+    return image;
   }
 }
 

@@ -169,13 +169,20 @@ export class AdminApi {
   }
 
   /** Returns metadata with everything committed before the call, for a cluster-wide operation. */
-  async latestImage(
-    context: RequestContext,
-    operation: 'describe' | 'alter',
-  ): Promise<MetadataImage> {
+  async latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {
     this.#options.admission.authorize(context, operation, { kind: 'cluster' });
     await waitForLatestMetadata(this.#options, context);
     return this.#options.metadata.image;
+  }
+
+  /** Like `latestImage`, without the topics that the client may not describe. */
+  async visibleImage(context: RequestContext): Promise<MetadataImage> {
+    const image = await this.latestImage(context, 'describe');
+    let { topics } = image;
+    image.topics.forEach(({ topicId, name }) => {
+      if (!this.#options.admission.maySeeTopic(context, name)) topics = topics.delete(topicId);
+    });
+    return { ...image, topics };
   }
 
   /** Deletes a topic and returns its name. A topic that the client may not see counts as unknown. */

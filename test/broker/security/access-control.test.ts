@@ -184,3 +184,13 @@ describe('reloading the tokens file', () => {
     ]);
   });
 });
+
+describe('the super-user settings', () => {
+  it('turn authentication on, and never show the password', () => {
+    const config = createNodeConfig({ 'super-user': 'root', 'super-user-password': 'hunter2' });
+    expect(config.requiresAuthentication).toBe(true);
+    expect(JSON.stringify(config.described)).not.toContain('hunter2');
+    expect(() => createNodeConfig({ 'superuser-password': 'hunter2' })).toThrow('="(hidden)"');
+    expect(() => createNodeConfig({ 'super-user': 'root' })).toThrow('must be set together');
+  });
+});

@@ -2,11 +2,16 @@ import { describe, expect, it } from 'vitest';
 import { AccessControl } from '../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { permissionsKey } from '../../../broker/security/authenticator.ts';
-import type { Operation, Resource } from '../../../broker/security/authorizer.ts';
+import { Authorizer, type Operation, type Resource } from '../../../broker/security/authorizer.ts';
+import { parseRole } from '../../../broker/security/core/acl-index.ts';
 import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
+import { summarySubject } from '../../../proto/console/event-subjects.ts';
+import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
+import { record } from '../../../proto/metadata/records.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
+import { after, clusterOf } from '../../proto/metadata/metadata-builders.ts';
+import { acl, denial } from '../../support/acls.ts';
 
 const credentials = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
 const cluster: Resource = { kind: 'cluster' };
@@ -75,5 +80,53 @@ describe('scoped roles', () => {
       permissionsKey(tokenAuthenticator(`secret bert ${roles}`).authenticate(credentials));
     expect(key('consume:topic:shop*')).not.toBe(key('consume:topic:shop'));
     expect(key('read,produce,read')).toBe(key('produce,read'));
+  });
+});
+
+describe('Authorizer', () => {
+  const tenant = { name: 'tenant', host: '10.0.0.1', roles: [parseRole('admin') ?? []].flat() };
+  const create = (image: () => MetadataImage) =>
+    new Authorizer(image, new AuditLog(silentLogger, nodeClock));
+  const withDenial = after(clusterOf(1), record('aclAdded', denial('all topic wages')));
+
+  it('rejects requests with a retriable error until the ACLs are loaded', () => {
+    const authorizer = create(() => emptyImage);
+    expect(authorizer.allows(tenant, 'read', topic('orders'))).toBe(false);
+    expect(authorizer.deny(tenant, 'read', topic('orders')).code).toBe('LEADER_NOT_AVAILABLE');
+    expect(authorizer.allows(tenant, 'describe', cluster)).toBe(true);
+  });
+
+  it('lets a denial override a role, but not the super-user', () => {
+    const authorizer = create(() => withDenial);
+    expect(authorizer.allows(tenant, 'read', topic('wages'))).toBe(false);
+    expect(authorizer.allows({ ...tenant, isSuperUser: true }, 'read', topic('wages'))).toBe(true);
+  });
+
+  it('hides events that name a hidden topic, or may do so', () => {
+    const subjects = ['wages/0', 'orders/0', 'broker 1', summarySubject(30, 'orders/0')];
+    const authorizer = create(() => withDenial);
+    expect(
+      subjects.filter((subject) =>
+        authorizer.maySeeEvent(tenant, { kind: 'isr-changed', subject }),
+      ),
+    ).toEqual(['orders/0', 'broker 1']);
+  });
+
+  it.each([
+    ['aclAdded', acl('read topic a'), ['granted']],
+    ['aclRemoved', denial('all topic wages'), ['granted']],
+    ['aclAdded', { ...denial('read topic a'), principal: 'User:*' }, ['revoked']],
+    ['aclAdded', { ...denial('read topic a'), principal: 'User:other' }, []],
+    ['aclAdded', { ...denial('read topic a'), host: '10.0.0.2' }, []],
+  ] as const)('reports %s %j to a watcher as %j', (kind, changed, expected) => {
+    let image = withDenial;
+    const authorizer = create(() => image);
+    authorizer.notifyWatchers();
+    const seen: string[] = [];
+    for (const change of ['granted', 'revoked'] as const)
+      authorizer.watch(tenant, change, () => seen.push(change));
+    image = after(image, record(kind, changed));
+    authorizer.notifyWatchers();
+    expect(seen).toEqual(expected);
   });
 });

@@ -2,6 +2,8 @@
 
 import type { Machine } from '../../../broker/main/machine.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import type { Authenticator } from '../../../broker/security/authenticator.ts';
+import { parseRole } from '../../../broker/security/core/acl-index.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
@@ -12,6 +14,13 @@ import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/vi
 import type { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
+
+const operator = { name: 'operator', roles: [parseRole('admin') ?? []].flat() };
+const tenant = { name: 'tenant', roles: [] };
+/** A client that sends any token is the tenant. All other workloads have the admin role. */
+const simAuthenticator: Authenticator = {
+  authenticate: ({ headers }) => (headers['authorization'] === undefined ? operator : tenant),
+};
 
 export interface PlacedPartition {
   readonly topic: TopicImage;
@@ -54,6 +63,7 @@ export class SimCluster {
           metadataHistoryBytes: swarm.metadataHistoryBytes,
           groupBusyBytes: swarm.groupBusyBytes,
           partitionsAtOnce: swarm.partitionsAtOnce,
+          authenticator: swarm.usesAcls ? simAuthenticator : undefined,
         },
         clockRate: rate,
         wallSkewMs,

@@ -106,6 +106,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly unclean?: UncleanPlan;
   /** Records are deleted during the run, so log start offsets may differ between replicas. */
   readonly deletesRecords?: boolean;
+  /** ACLs are enforced, and those of one tenant keep changing. */
+  readonly usesAcls?: boolean;
   /** Page caches are lost, disks are rolled back, and topics change their flush policy. */
   readonly rollsBackStorage?: boolean;
   /** Messages are delayed but nothing crashes, so `acks=leader` writes must survive too. */

@@ -46,7 +46,7 @@ export function registerReplicaAdmin(router: KafkaRouter, { admin }: BrokerApi):
   });
   router.register(listPartitionReassignmentsApi, {
     handle: async (context, { topics }) =>
-      listReassignments(await admin.latestImage(context, 'describe'), topics),
+      listReassignments(await admin.visibleImage(context), topics),
     fail: clusterError,
     timeoutMs: requestTimeout,
   });

@@ -1,6 +1,6 @@
 /** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { kafkaGoals, kafkaGroupGoals } from '../../goals.ts';
+import { aclGoals, kafkaGoals, kafkaGroupGoals } from '../../goals.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
@@ -69,6 +69,11 @@ export const variants = {
       'lock expired',
       'lock held across a failover',
     ],
+  },
+  acls: {
+    description: 'keep changing the ACLs of a tenant that probes every broker',
+    reshape: (swarm) => ({ ...swarm, usesAcls: true }),
+    goals: aclGoals,
   },
 } as const satisfies Record<string, VariantDefinition>;
 

@@ -1,0 +1,160 @@
+/** Sends every operation of both protocols and the web console without, with too few, and with enough rights (S41). */
+import { readdirSync, readFileSync } from 'node:fs';
+import { inspect } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import type { BrokerApi } from '../../../../broker/api/broker-api.ts';
+import { createKafkaRouter } from '../../../../broker/listeners/kafka/routes.ts';
+import { deadLetterPrefix } from '../../../../broker/observability/console/record-pages.ts';
+import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
+import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
+import { deleteTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
+import { metadataApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { offset } from '../../../../proto/model/offset.ts';
+import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
+import { acl, denial } from '../../../support/acls.ts';
+import { type Caller, type SecuredNode, startSecuredNode } from '../secured-node.ts';
+import { grpc, kafka, type Row } from './row.ts';
+import { permissionTable } from './table.ts';
+
+let node: SecuredNode;
+/** Matches the names and the topic ID that the tenant is never allowed to see. */
+let secrets: RegExp;
+
+beforeAll(async () => {
+  node = await startSecuredNode();
+  const { root } = node;
+  await root.admin.createTopic({ name: 'orders', partitions: 1 });
+  const { topicId } = await root.admin.createTopic({ name: 'classified', partitions: 1 });
+  secrets = new RegExp(`classified|${topicId}`);
+  const headers = { [`${deadLetterPrefix}topic`]: 'orders', [`${deadLetterPrefix}partition`]: '0' };
+  for (const topic of ['orders', 'classified']) {
+    await root.producer().send({ topic, value: 'x', headers });
+    for (const group of ['billing', 'classified'])
+      await root.groups.reset(group, { topic, to: 'earliest' });
+  }
+  for (const transactionalId of ['checkout', 'classified'])
+    await root.producer({ transactionalId }).transaction(() => undefined);
+  for await (const _ of root.consumer({
+    group: 'shared',
+    topics: ['orders', 'classified'],
+    from: 'earliest',
+  }))
+    break;
+  for (const name of ['leader', 'classified']) await root.lock(name);
+  return () => node.stop();
+}, 60_000);
+
+/** Returns the response or the error as text. */
+async function attempt(row: Row, caller: Caller): Promise<string> {
+  const outcome = await row
+    .send(node, caller)
+    .catch((caught: HighwaterError) => `${caught.code} ${caught.message} ${inspect(caught.facts)}`);
+  const text = typeof outcome === 'string' ? outcome : JSON.stringify(outcome, readable);
+  expect(text).not.toMatch(secrets);
+  return text;
+}
+
+function readable(this: Record<string, unknown>, key: string): unknown {
+  const value = this[key];
+  if (value instanceof Map) return [...value];
+  return Buffer.isBuffer(value) || typeof value === 'bigint' ? String(value) : value;
+}
+
+const kafkaCodes: Readonly<Record<string, number>> = {
+  topic: 29,
+  group: 30,
+  cluster: 31,
+  'transactional-id': 53,
+};
+
+function deniedFor(...types: readonly string[]): RegExp {
+  return new RegExp(
+    `PERMISSION_DENIED|"(errorCode|partitionErrorCode)":(${types.map((type) => kafkaCodes[type] ?? 'none').join('|')})\\b`,
+  );
+}
+
+/** The state that a refused request must leave alone. */
+function effects() {
+  const { broker } = node.running;
+  return [broker?.image.acls, broker?.image.requests.next, broker?.traffic.producedRecords];
+}
+
+describe('the permission table', () => {
+  it('has a row for every gRPC method, Kafka API and HTTP route', () => {
+    const folder = packagePath('proto/generated/highwater/v1');
+    const methods = readdirSync(folder).flatMap(
+      (file) => readFileSync(`${folder}/${file}`, 'utf8').match(/\/highwater\.v1\.\w+\/\w+/g) ?? [],
+    );
+    const apis = createKafkaRouter({} as BrokerApi).routes.map(({ api }) => api.name);
+    expect(new Set(permissionTable.map(({ operation }) => operation))).toEqual(
+      new Set([...methods, ...apis, ...node.httpPaths]),
+    );
+  });
+
+  it.each(
+    permissionTable.map(
+      (row) => [row.operation, row.needs.join(' and ') || 'no rights', row] as const,
+    ),
+  )('%s needs %s', async (_operation, _needs, row) => {
+    // Kafka has no error code for a request before authentication, so the connection is closed.
+    const anonymous = await attempt(row, 'anonymous');
+    expect(/^(UNAUTHENTICATED|CONNECTION_LOST)/.test(anonymous), anonymous).toBe(
+      row.isPublic !== true,
+    );
+
+    for (const missing of row.needs) {
+      // The tenant has every other operation on the same resource, so no other can stand in.
+      await node.setAcls(
+        ...row.needs.map((need) => acl(need)),
+        acl(missing, { operation: 'all' }),
+        denial(missing),
+      );
+      const before = effects();
+      const refused = await attempt(row, 'tenant');
+      if (row.shows === undefined)
+        expect(refused, `without ${missing}`).toMatch(deniedFor(acl(missing).resourceType));
+      else expect(refused, `without ${missing}`).not.toContain(row.shows);
+      expect(effects()).toEqual(before);
+    }
+
+    await node.setAcls(...row.needs.map((need) => acl(need)));
+    const served = await attempt(row, 'tenant');
+    expect(served).not.toMatch(deniedFor(...Object.keys(kafkaCodes)));
+    expect(served).not.toMatch(
+      /(^|"code":")(UNAUTHENTICATED|CONNECTION_LOST|INTERNAL|DEADLINE_EXCEEDED)/,
+    );
+    expect(served).toContain(row.shows ?? '');
+  });
+});
+
+describe('a hidden topic', () => {
+  it('is not named in the denial of a request that has only its ID', async () => {
+    await node.setAcls();
+    const { topicId } = await node.root.admin.describeTopic('classified');
+    const read = {
+      topicId: topicId as TopicId,
+      topic: '',
+      partition: partitionNumber(0),
+      offset: offset(0),
+      maxBytes: 0,
+    };
+    const rows = [
+      grpc(fetchService.fetchRecords, { partitions: [read] }),
+      kafka(metadataApi, 12, { topics: [{ topicId }] }),
+      kafka(deleteTopicsApi, 6, { topics: [{ topicId }] }),
+      kafka(produceApi, 13, { acks: 1, topicData: [{ topicId, partitionData: [{ index: 0 }] }] }),
+    ];
+    for (const row of rows)
+      expect(JSON.stringify(await row.send(node, 'tenant'), readable)).not.toContain('classified');
+  });
+
+  it('is not named in the ACLs of others', async () => {
+    await node.setAcls(
+      acl('describe cluster'),
+      acl('read topic classified', { principal: 'User:other' }),
+    );
+    expect(await attempt(grpc(adminService.listAcls, {}), 'tenant')).toContain('User:tenant');
+  });
+});

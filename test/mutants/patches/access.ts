@@ -1,0 +1,41 @@
+/** Mutants of ACL enforcement. */
+import type { Mutant } from '../patch.ts';
+
+export const accessMutants: readonly Mutant[] = [
+  {
+    name: 'access/keep-revoked-streams',
+    rule: 'S41',
+    breaks: 'A stream stays open after its client has lost a right.',
+    patches: [
+      {
+        file: 'broker/security/authorizer.ts',
+        find: 'if (changes[change].concerns(principal))',
+        replace: "if (change === 'granted' && changes[change].concerns(principal))",
+      },
+    ],
+  },
+  {
+    name: 'access/ignore-denials',
+    rule: 'S41',
+    breaks: 'An allowance overrides a denial.',
+    patches: [
+      {
+        file: 'broker/security/core/acl-index.ts',
+        find: 'mask & ~(mask >> denyShift)',
+        replace: 'mask',
+      },
+    ],
+  },
+  {
+    name: 'access/unfiltered-metadata',
+    rule: 'S41',
+    breaks: 'The metadata lists topics that the client may not describe.',
+    patches: [
+      {
+        file: 'broker/api/metadata/metadata-api.ts',
+        find: 'admission.maySeeTopic(context, name)',
+        replace: 'true',
+      },
+    ],
+  },
+];
