@@ -7,7 +7,7 @@ import type { ResponseOf } from '../../../proto/kafka/schema.ts';
 import { featureLevels, supportsFeature } from '../../../proto/model/feature-levels.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { clusterError } from './errors.ts';
-import { KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
 
 /** The name under which Kafka's tools see the cluster's feature level. */
 export const featureName = 'highwater.version';

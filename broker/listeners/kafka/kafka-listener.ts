@@ -1,4 +1,4 @@
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
 import type {
   ByteSocket,

@@ -2,7 +2,7 @@
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import type { ByteSocket, SocketHandlers } from '../../../proto/runtime/socket.ts';
-import { ConnectionEnd } from './connection-end.ts';
+import type { ConnectionEnd } from './connection-end.ts';
 
 /** One end. A write completes once the other end has read it, so pausing blocks the writer. */
 export class MemorySocket implements ByteSocket {

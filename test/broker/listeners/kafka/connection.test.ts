@@ -14,7 +14,7 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';
 import { kafkaApis, type PickValue, sampleMessage } from '../../../support/kafka-apis.ts';
-import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 
 /** One simulated broker with the topic `t`, and a Kafka connection to it. */

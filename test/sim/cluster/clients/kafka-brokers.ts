@@ -10,7 +10,7 @@ import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import type { MemoryRpcHost } from '../../../support/rpc/memory-rpc-network.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 export interface KafkaLeader {
   readonly leaderId: number;

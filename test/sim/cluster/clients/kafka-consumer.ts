@@ -9,7 +9,7 @@ import { batchHeaders } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 import type { World } from '../../world.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaBrokers, type KafkaLeader, kafkaErrorName } from './kafka-brokers.ts';
 import type { ObservedRecord } from './reader.ts';
 

@@ -9,7 +9,7 @@ import { initProducerIdApi, produceApi } from '../../../../proto/kafka/messages/
 import { invariant } from '../../../../proto/model/invariant.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaBrokers, kafkaErrorName } from './kafka-brokers.ts';
 import type { Ledger, SentRecord } from './ledger.ts';
 
