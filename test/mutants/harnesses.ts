@@ -153,6 +153,13 @@ export const harnesses: readonly Harness[] = [
     }),
   },
   {
+    name: 'transaction-simulator',
+    areas: ['transaction'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateCluster(seed, { variants: ['transactions'] })),
+    ),
+  },
+  {
     name: 'quorum-simulator',
     areas: ['raft'],
     load: loader<typeof QuorumSim>('test/sim/quorum/simulate.ts', async (module, seed) =>

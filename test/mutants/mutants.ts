@@ -16,6 +16,7 @@ import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
 import { replicationMutants } from './patches/replication.ts';
 import { storageMutants } from './patches/storage.ts';
+import { transactionMutants } from './patches/transaction.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...producerMutants,
   ...storageMutants,
+  ...transactionMutants,
 ];
 
 /** Returns the patched text of each file that the mutant changes, by absolute path. */

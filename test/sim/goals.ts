@@ -129,3 +129,22 @@ export const aclGoals: readonly string[] = [
   'tenant saw a topic',
   'tenant stream revoked',
 ];
+
+export const transactionGoals: readonly string[] = [
+  'transaction commit',
+  'transaction abort',
+  'transaction unknown',
+  'transaction committed unknowingly',
+  'transaction-timed-out',
+  'transactional client PRODUCER_FENCED',
+  'atomic batch commit',
+  'TV1 transaction commit',
+  'TV1 transaction abort',
+  'late EndTxn refused',
+  'late Produce refused',
+  'record transformed',
+  'committed read: leader',
+  'committed read: nearest',
+  'committed read: kafka',
+  'transactions audited',
+];

@@ -39,6 +39,7 @@ const { values } = parseToolOptions(usage, {
     deleting: { type: 'boolean', default: false },
     'going-back': { type: 'boolean', default: false },
     forgetting: { type: 'boolean', default: false },
+    transactions: { type: 'boolean', default: false },
     unclean: { type: 'boolean', default: false },
     delayed: { type: 'boolean', default: false },
     bridged: { type: 'boolean', default: false },

@@ -18,6 +18,11 @@ it('a simulated cluster under constant record deletion loses no undeleted record
   expect(reached.get('operator: delete records')).toBeGreaterThan(100);
 });
 
+it('transactions stay atomic and committed reads stay exact under faults', async () => {
+  const reached = await runSeeds(1, 10, { variants: ['transactions'] });
+  expect(reached.has('transactions audited')).toBe(true);
+});
+
 it('a simulated cluster loses no acknowledged record to lost page caches or disk rollbacks', async () => {
   const reached = await runSeeds(1, 20, { variants: ['going-back'] });
   expect(reached.get('disk rolled back')).toBeGreaterThan(0);

@@ -449,13 +449,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/reading.ts',
-        find: 'if (request.offset < watermark)',
-        replace: 'if (request.offset < log.end)',
-      },
-      {
-        file: 'broker/replication/core/reading.ts',
-        find: 'upTo: watermark',
-        replace: 'upTo: log.end',
+        find: 'offset(Math.min(watermark, request.lastStableOffset ?? Infinity))',
+        replace: 'log.end',
       },
     ],
   },

@@ -12,7 +12,9 @@ import type { Checker } from '../world.ts';
 
 /** The part of a replica that checkers read. */
 export type WatchedReplica = Pick<PartitionDriver, 'topicId' | 'partition' | 'state'> & {
-  readonly log: Pick<PartitionDriver['log'], 'read' | 'isDamaged'>;
+  readonly log: Pick<PartitionDriver['log'], 'read' | 'isDamaged'> & {
+    readonly hasTransactions?: boolean;
+  };
 };
 
 /** The last observed state of a replica in one process. */

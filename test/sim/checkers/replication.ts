@@ -232,12 +232,20 @@ export class TruncationChecker implements ReplicaChecker {
 
 /**
  * Whether the replica may fall below its high watermark. An empty follower loses nothing by
- * adopting a lower start offset from its leader (rule B2.11).
+ * adopting a lower start offset from its leader (rule B2.11). One that has missed a compacted
+ * transaction marker copies the log again; `CandidateChecker` verifies that it is not electable.
  */
 function mayGoBack(
   { role, logStart, end, driver }: SeenReplica,
   before: Pick<SeenReplica, 'logStart' | 'end'>,
 ): boolean {
   const staysEmpty = before.logStart === before.end && logStart === end;
-  return (role.kind === 'follower' && staysEmpty) || isFromBeforeLoss(driver.state);
+  const { metadata, log } = driver.state;
+  const isRecopying =
+    driver.log.hasTransactions === true &&
+    metadata?.settings.isCompacted === true &&
+    end === log.start;
+  return (
+    (role.kind === 'follower' && (staysEmpty || isRecopying)) || isFromBeforeLoss(driver.state)
+  );
 }

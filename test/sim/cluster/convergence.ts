@@ -38,6 +38,7 @@ export async function converge(
   churn?.settle();
   voters?.stop();
   reshaper?.stop();
+  clients.transactions?.settle();
   for (const group of groups) group.settle();
   await expectWithin(cluster, 'every node serves', () =>
     cluster.nodes.every(
@@ -89,6 +90,7 @@ export async function converge(
   const results = await world.time.complete(Promise.all(probes), convergeMs);
   if (!results.every(Boolean))
     throw new Violation('liveness', 'the healed cluster rejected a write');
+  await clients.transactions?.audit();
   await expectWithin(cluster, 'every replica has everything', () => areReplicasCaughtUp(cluster));
   await expectWithin(cluster, 'every reader has read everything', () =>
     readers.every((reader) => reader.isCaughtUp),

@@ -35,6 +35,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
   // If any partition is halted, writes to the others may still be in flight.
   const isHalted = cluster.partitions().some(({ state }) => cluster.hasHalted(state));
   for (const { topic, state } of cluster.partitions()) {
+    if (cluster.swarm.transactions?.topics.some(({ name }) => name === topic.name)) continue;
     if (topic.isInternal || topic.name === guardedTopic) continue;
     const sent = clients.ledgerFor(topic);
     if (sent === undefined && !isHalted)

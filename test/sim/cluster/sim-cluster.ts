@@ -61,6 +61,8 @@ export class SimCluster {
           logLimits: swarm.bounds ?? {},
           snapshots: swarm.snapshots ?? snapshotSizes,
           metadataHistoryBytes: swarm.metadataHistoryBytes,
+          maxProducerEpoch: swarm.transactions?.maxProducerEpoch,
+          hangingCheckMs: swarm.transactions?.hangingCheckMs,
           groupBusyBytes: swarm.groupBusyBytes,
           partitionsAtOnce: swarm.partitionsAtOnce,
           authenticator: swarm.usesAcls ? simAuthenticator : undefined,

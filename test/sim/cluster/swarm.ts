@@ -63,6 +63,18 @@ export interface GroupPlan {
   readonly lifeMs: number;
 }
 
+export interface TransactionsPlan {
+  readonly topics: readonly TopicPlan[];
+  /** Mean time between two transactions of one producer. */
+  readonly everyMs: number;
+  readonly timeoutMs: number;
+  /** Mean time for which a client process lives. */
+  readonly lifeMs: number;
+  /** Tiny, so that producers often run out of epochs and get a new ID. */
+  readonly maxProducerEpoch: number;
+  readonly hangingCheckMs: number;
+}
+
 export interface UncleanPlan {
   readonly rounds: number;
   /**
@@ -104,6 +116,7 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly forgetsMs?: number;
   /** During the faults, lagging replicas are elected uncleanly. */
   readonly unclean?: UncleanPlan;
+  readonly transactions?: TransactionsPlan;
   /** Records are deleted during the run, so log start offsets may differ between replicas. */
   readonly deletesRecords?: boolean;
   /** ACLs are enforced, and those of one tenant keep changing. */

@@ -251,7 +251,8 @@ describe('compaction of transactions', () => {
     expect(abortMarkers()).toEqual([]);
     await loseSnapshots();
     await world.start();
-    await world.time.runUntil(() => world.log().transactions.lastStableOffset === 8, 1_000);
+    expect(world.log().transactions.open).toBeUndefined();
+    await world.settle();
     expect(await readCommitted()).toBe('a 2 c');
   });
 

@@ -6,6 +6,7 @@ import type { LossTracker } from '../../checkers/losses.ts';
 import type { ClientCheckers } from '../../checkers/watch-cluster.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm, CompactedPlan } from '../swarm.ts';
+import { TransactionWorkload } from '../transactions/workload.ts';
 import { SimChurn } from './churn.ts';
 import { SimGroup } from './group.ts';
 import { KafkaConsumer } from './kafka-consumer.ts';
@@ -33,6 +34,7 @@ export class ClusterClients {
   readonly churn: SimChurn | undefined;
   readonly voters: SimVoters | undefined;
   readonly reshaper: SimReshaper | undefined;
+  readonly transactions: TransactionWorkload | undefined;
   /** The writer of the compacted topic and its ledger. */
   readonly compacted: { readonly writer: SimWriter; readonly ledger: Ledger } | undefined;
   readonly #cluster: SimCluster;
@@ -93,6 +95,7 @@ export class ClusterClients {
       swarm.reshaping === undefined
         ? undefined
         : new SimReshaper(cluster, swarm.reshaping, targets);
+    this.transactions = swarm.transactions && new TransactionWorkload(cluster, swarm.transactions);
   }
 
   /** Waits for the cluster to bootstrap, creates the topics and starts every client. */
@@ -101,8 +104,8 @@ export class ClusterClients {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: bootstrapTimeoutMs,
     });
-    const { topics, compacted } = this.#swarm;
-    for (const topic of compacted === undefined ? topics : [...topics, compacted.topic]) {
+    const { topics, compacted, transactions } = this.#swarm;
+    for (const topic of topics.concat(compacted?.topic ?? [], transactions?.topics ?? [])) {
       for (;;) {
         try {
           const { topicId } = await client.admin.createTopic(topic);
@@ -148,10 +151,15 @@ export class ClusterClients {
   }
 
   get #all(): readonly { run(): Promise<void>; stop(): void }[] {
-    const { churn, voters, reshaper, compacted } = this;
-    const optional = [churn, voters, reshaper, compacted?.writer, this.kafkaWriter].filter(
-      (actor) => actor !== undefined,
-    );
+    const { churn, voters, reshaper, compacted, transactions } = this;
+    const optional = [
+      churn,
+      voters,
+      reshaper,
+      compacted?.writer,
+      this.kafkaWriter,
+      transactions,
+    ].filter((actor) => actor !== undefined);
     return [...this.writers, ...this.readers, ...this.groups, this.operator, ...optional];
   }
 }

@@ -63,10 +63,10 @@ export class SimOperator {
 
   async #act(): Promise<unknown> {
     const brokers = this.#cluster.brokers.map((node) => Number(node.id));
-    const { topics, compacted, deletesRecords } = this.#swarm;
+    const { topics, compacted, deletesRecords, transactions } = this.#swarm;
     const plan = choose(
       this.#random,
-      deletesRecords && compacted ? [...topics, compacted.topic] : topics,
+      topics.concat(deletesRecords && compacted ? compacted.topic : [], transactions?.topics ?? []),
     );
     const target = { topic: plan.name, partition: this.#random.below(plan.partitions) };
     const node = choose(this.#random, brokers);

@@ -1,6 +1,6 @@
 /** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { aclGoals, kafkaGoals, kafkaGroupGoals } from '../../goals.ts';
+import { aclGoals, kafkaGoals, kafkaGroupGoals, transactionGoals } from '../../goals.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
@@ -9,6 +9,7 @@ import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
 import { beyondBudget } from './over-budget.ts';
 import { skippingChanges } from './skipping.ts';
+import { withTransactions } from './transactions.ts';
 import { uncleanElections } from './unclean.ts';
 
 interface VariantDefinition {
@@ -48,6 +49,11 @@ export const variants = {
   skipping: {
     description: 'make nodes miss several elections and catch up by snapshot',
     reshape: (swarm, random) => skippingChanges(swarm, random.fork('skipping')),
+  },
+  transactions: {
+    description: 'add transactions, a transform and committed readers, over both protocols',
+    reshape: (swarm, random) => withTransactions(swarm, random.fork('transactions')),
+    goals: transactionGoals,
   },
   bridged: {
     description: 'make a leader or the active controller reachable from only one broker',
