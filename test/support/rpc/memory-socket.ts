@@ -31,10 +31,11 @@ export class MemorySocket implements ByteSocket {
   }
 
   write(chunks: readonly Uint8Array[], onWritten: () => void): void {
+    const peer = this.#peer;
     const bytes = copyUnpooled(Buffer.concat(chunks));
     this.#end.send(() => {
-      this.#peer.#unread.push({ bytes, onRead: onWritten });
-      this.#peer.#deliver();
+      peer.#unread.push({ bytes, onRead: onWritten });
+      peer.#deliver();
     });
   }
 

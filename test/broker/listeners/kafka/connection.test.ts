@@ -153,8 +153,8 @@ describe('a Kafka connection with bad input', () => {
     expect([...traffic.kafkaDisconnects]).toEqual([['OVERLOADED', 1]]);
   });
 
-  it('gets a response to well-formed requests with absurd values, for every API', async () => {
-    const { world, run, kafka, topicId } = await setUp();
+  it('breaks no handler with well-formed requests that have absurd values', async () => {
+    const { world, run, kafka, connect, traffic, topicId } = await setUp();
     const random = new SeededRandom(Number(process.env['FUZZ_SEED'] ?? 1));
     const values = {
       bool: [true, false],
@@ -176,15 +176,22 @@ describe('a Kafka connection with bad input', () => {
       .filter(({ name }) => !name.startsWith('Sasl'))
       .sort((a, b) => Number(a.name.startsWith('Delete')) - Number(b.name.startsWith('Delete')));
     for (const api of apis) {
-      const { minVersion = 0, maxVersion = -1 } =
-        apiKeys.find(({ apiKey }) => apiKey === api.key) ?? {};
-      for (let round = 0; round < 20 && maxVersion >= 0; round++) {
-        const version = minVersion + (round % (maxVersion - minVersion + 1));
-        const response = kafka.send(api, version, sampleMessage(api.request, version, pick));
-        await expect(run(response), `${api.name} v${version}`).resolves.toBeDefined();
-        expect(world.reached.has('rpc-handler-failed'), `${api.name} v${version} threw`).toBe(
-          false,
+      const range = apiKeys.find(({ apiKey }) => apiKey === api.key);
+      if (range === undefined) continue;
+      for (let round = 0; round < 20; round++) {
+        const version = range.minVersion + (round % (range.maxVersion - range.minVersion + 1));
+        using client = await connect();
+        await run(
+          Promise.allSettled([
+            client.send(api, version, sampleMessage(api.request, version, pick)),
+          ]),
         );
+        // A handler may close the connection on purpose, as EndTxn does.
+        const problems = [...traffic.kafkaDisconnects.keys()].filter(
+          (code) => code !== 'CANCELLED',
+        );
+        if (world.reached.has('rpc-handler-failed')) problems.push('an unexpected exception');
+        expect(problems, `${api.name} v${version}`).toEqual([]);
       }
     }
   });

@@ -15,6 +15,7 @@ import { deadlineMs, openChat, text } from '../rpc-fixture.ts';
 import { deferred, StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
+import { preface } from './raw-frames.ts';
 
 describeRpc('gRPC', () => new GrpcFixture());
 
@@ -403,6 +404,7 @@ describe('GrpcServer.stop', () => {
     };
     subscribe('net.server.socket', note);
     const client = connect({ host: '127.0.0.1', port, allowHalfOpen: true });
+    client.write(preface);
     client.on('error', () => undefined);
     await once(client, 'data');
     unsubscribe('net.server.socket', note);
