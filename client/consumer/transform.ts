@@ -20,7 +20,7 @@ import {
   validateOptions,
 } from '../validation.ts';
 import { sleep } from '../waiting.ts';
-import { ConsumerPipeline } from './consumer-pipeline.ts';
+import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import type { Delivery } from './record-source.ts';
 
 /** Handles one record within a transaction. It runs again for that record if the transaction aborts. */
@@ -154,7 +154,7 @@ export class TransformLoop {
         for (const { item, owned, offset } of deliveries) {
           const upTo = {
             offset: offsetAfter(offset, 1),
-            leaderEpoch: leaderEpoch(Math.max(0, Number(item.leaderEpoch))),
+            leaderEpoch: leaderEpoch(Math.max(0, item.leaderEpoch)),
           };
           this.#pipeline.committer.stage(transaction, owned, upTo);
           await this.#handler(item, transaction);

@@ -16,7 +16,7 @@ import { anonymousTransactionPrefix } from '../../proto/model/transactional-id.t
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CoordinatorClient } from '../connection/coordinator-client.ts';
-import { PartitionProducer } from './partition-producer.ts';
+import type { PartitionProducer } from './partition-producer.ts';
 import type { ProducerIdSource } from './producer-id-manager.ts';
 import { Transaction, type TransactionWriter } from './transaction.ts';
 
@@ -174,7 +174,7 @@ export class TransactionManager {
   async #abort(ref: TransactionRef, cause: unknown): Promise<unknown> {
     const refusal = await this.#end(ref, false, abortTimeoutMs).then(
       () => undefined,
-      HighwaterError.from,
+      (caught: unknown) => HighwaterError.from(caught),
     );
     if (!(cause instanceof HighwaterError)) return cause;
     if (refusal?.code === 'PRODUCER_FENCED') return refusal;

@@ -26,15 +26,13 @@ import {
   participantPartition,
   partitionParticipant,
 } from '../../coordinator/transaction/participant-host.ts';
+import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import {
-  TransactionCoordinator,
   type TransactionPage,
   type TransactionPageRequest,
 } from '../../coordinator/transaction/transaction-coordinator.ts';
-import {
-  TransactionShard,
-  transactionalIdError,
-} from '../../coordinator/transaction/transaction-shard.ts';
+import type { TransactionShard } from '../../coordinator/transaction/transaction-shard.ts';
+import { transactionalIdError } from '../../coordinator/transaction/transaction-shard.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName } from '../admission.ts';

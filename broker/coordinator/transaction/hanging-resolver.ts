@@ -15,7 +15,7 @@ import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { type Participant, participantKinds, participantName } from './core/transaction-state.ts';
 import type { InquiryResult } from './core/transitions.ts';
-import { ParticipantGuard } from './participant-guard.ts';
+import type { ParticipantGuard } from './participant-guard.ts';
 import type { ParticipantHosts, UnresolvedWrites } from './participant-host.ts';
 
 export interface HangingResolverOptions {
@@ -25,7 +25,7 @@ export interface HangingResolverOptions {
   readonly intervalMs: number;
   /** All partitions of `__transactions`. */
   readonly coordinators: readonly PartitionNumber[];
-  onResolved(participant: Participant, marker: TransactionMarker): void;
+  readonly onResolved: (participant: Participant, marker: TransactionMarker) => void;
 }
 
 interface Suspect {

@@ -9,7 +9,7 @@ import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import { ProducerAdmission } from './core/producer-admission.ts';
 import {
   type Participant,
@@ -38,7 +38,7 @@ interface Slot {
   readonly store: ParticipantStore;
   readonly admission: ProducerAdmission;
   /** Stores the admission after a change, or drops it if it is idle. */
-  save(): void;
+  readonly save: () => void;
 }
 
 export class ParticipantGuard {

@@ -11,7 +11,7 @@ import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { ReplicaManager } from '../../replication/replica-manager.ts';
+import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
 import {
   type PartitionId,

@@ -13,7 +13,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { ControllerClient } from '../../cluster/controller-client.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
 import {

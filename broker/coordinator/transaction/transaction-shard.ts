@@ -161,13 +161,14 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
   /** Throws STALE_CONNECTION if a TV1 EndTxn on this connection could be a delayed one. */
   checkConnection(id: string, connectedMs: number): void {
     this.checkReady();
-    if (!this.#connections.mayEnd(id, connectedMs))
+    if (this.#connections.mayEnd(id, connectedMs)) this.observeConnection(id, connectedMs);
+    // Without an open transaction, the request cannot change anything.
+    else if (this.state.byId.get(id)?.phase === 'open')
       throw transactionalIdError(
         id,
         'STALE_CONNECTION',
         'the request may have been overtaken; repeat it on a new connection',
       );
-    this.observeConnection(id, connectedMs);
   }
 
   async inquire(writer: ProducerIdentity, participant: Participant): Promise<InquiryResult> {

@@ -15,7 +15,7 @@ import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { fetchError, kafkaError, transactionError } from './errors.ts';
 import { toPartitionRef, toTopicRef } from './partitions.ts';
 import { servePerKey } from './per-key.ts';
-import { KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
 
 type ProducersRequest = RequestOf<typeof describeProducersApi>;
 type DescribedTransaction = ElementOf<

@@ -14,12 +14,14 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
+import type { CommitResult, GroupOffset } from '../../api/group/group-api.ts';
 import type { Failure } from '../../api/request.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import { groupError, type KafkaError, kafkaError, topicError, transactionError } from './errors.ts';
 import { commitTopics, withErrorCodes } from './group-offsets.ts';
 import { toPartitionRef, toTopicRef } from './partitions.ts';
-import { type KafkaContext, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext } from './router.ts';
 
 interface WireProducer {
   readonly producerId: number;
@@ -68,23 +70,9 @@ export function registerTransactions(
   });
   router.register(txnOffsetCommitApi, {
     handle: (context, request) =>
-      commitTopics(request.topics, async (offsets) => {
-        const results = await groups.commitOffsets(context, {
-          group: request.groupId,
-          member: request.memberId,
-          instance: request.groupInstanceId ?? '',
-          generation: request.generationId,
-          transaction: {
-            ...toTransaction(request, context),
-            verifyOnly: context.version < firstTv2Version,
-          },
-          offsets,
-        });
-        return results.map((result) => ({
-          ...result,
-          failure: asGenerationFailure(result.failure),
-        }));
-      }),
+      commitTopics(request.topics, (offsets) =>
+        commitInTransaction(groups, context, request, offsets),
+      ),
     fail(error, { topics }) {
       // Clients do not expect CONCURRENT_TRANSACTIONS from a group's coordinator.
       const { errorCode } = error.retriable ? groupError(error) : producerError(error, false);
@@ -127,6 +115,26 @@ export function producerError(error: HighwaterError, knowsFenced: boolean): Kafk
   return mapped.errorCode === kafkaErrors.PRODUCER_FENCED && !knowsFenced
     ? kafkaError('INVALID_PRODUCER_EPOCH', error.message)
     : mapped;
+}
+
+async function commitInTransaction(
+  groups: BrokerApi['groups'],
+  context: KafkaContext,
+  request: RequestOf<typeof txnOffsetCommitApi>,
+  offsets: readonly GroupOffset[],
+): Promise<CommitResult[]> {
+  const results = await groups.commitOffsets(context, {
+    group: request.groupId,
+    member: request.memberId,
+    instance: request.groupInstanceId ?? '',
+    generation: request.generationId,
+    transaction: {
+      ...toTransaction(request, context),
+      verifyOnly: context.version < firstTv2Version,
+    },
+    offsets,
+  });
+  return results.map((result) => ({ ...result, failure: asGenerationFailure(result.failure) }));
 }
 
 function toTransaction(

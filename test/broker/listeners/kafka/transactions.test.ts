@@ -57,11 +57,11 @@ async function openProducer(transactionalId: string, transactionTimeoutMs = 60_0
         ({ resultsByPartition }) => resultsByPartition[0]?.partitionErrorCode,
       );
     },
-    async write(
+    write: async (
       version: number,
       baseSequence: number,
       overrides: { acks?: number; transactionalId?: null } = {},
-    ) {
+    ) => {
       const builder = new BatchBuilder({ maxBytes: 1024 });
       builder.append(time.clock.wall(), null, transactionalId);
       const records = [builder.seal({ ...ref, baseSequence, isTransactional: true })];

@@ -33,7 +33,7 @@ function storedGroup() {
   };
   return {
     state,
-    commit(at: number, producer?: number) {
+    commit: (at: number, producer?: number) => {
       const transaction =
         producer === undefined
           ? undefined
