@@ -1,9 +1,9 @@
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { BrokerCalls } from '../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { LockCoordinator } from '../coordinator/lock/lock-coordinator.ts';
-import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
+import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';

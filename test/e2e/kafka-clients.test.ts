@@ -1,4 +1,5 @@
 /** Unmodified Kafka clients against a real cluster. */
+import { promisify } from 'node:util';
 import * as platformatic from '@platformatic/kafka';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -33,7 +34,7 @@ interface Row {
 
 const startMs = Date.now();
 const patience = { timeout: 30_000 };
-const text = (bytes: unknown) => (bytes === null || bytes === undefined ? null : String(bytes));
+const text = (bytes: kafkajs.IHeaders[string] | null) => bytes?.toString() ?? null;
 
 function rows(from: number, count: number) {
   return Array.from({ length: count }, (_, index) => from + index).map((n) => ({
@@ -106,7 +107,13 @@ const drivePlatformatic: Driver = async (topic, received) => {
     autocommit: false,
     deserializers: platformatic.stringDeserializers,
   });
-  onTestFinished(async () => void (await Promise.all([producer.close(), consumer.close(true)])));
+  onTestFinished(
+    async () =>
+      void (await Promise.all([
+        producer.close(),
+        promisify((done: (error: Error | null) => void) => consumer.close(true, done))(),
+      ])),
+  );
   await producer.metadata({ topics: [topic], autocreateTopics: true });
   const consume = async (): Promise<void> => {
     if (consumer.closed) return;

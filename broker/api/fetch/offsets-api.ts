@@ -12,7 +12,7 @@ import {
   type PartitionRef,
   withLeaderHint,
 } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';

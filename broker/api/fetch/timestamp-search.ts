@@ -3,7 +3,7 @@
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { TimedOffset } from '../inspect/inspection.ts';
 
 export interface SearchScope {

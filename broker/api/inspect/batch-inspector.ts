@@ -27,7 +27,7 @@ const inlineBytesPerTick = 2048 * KiB;
 const setupBytes = 8 * KiB;
 
 /** For simulations, which have no threads. */
-const sameThread: InspectionWorker = { run: async (job) => inspectBatch(job) };
+const sameThread: InspectionWorker = { run: (job) => Promise.resolve(inspectBatch(job)) };
 
 export class BatchInspector {
   readonly #worker: InspectionWorker;

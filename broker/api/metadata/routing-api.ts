@@ -4,7 +4,7 @@ import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { AdminApi } from '../admin/admin-api.ts';
+import type { AdminApi } from '../admin/admin-api.ts';
 import type { PartitionRead } from '../fetch/partition-reader.ts';
 import {
   type HostedPartitions,

@@ -25,7 +25,7 @@ import {
   requiresLeader,
 } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { MetadataSource } from '../metadata-source.ts';
 import type { ProduceApi } from '../produce/produce-api.ts';
 import type {

@@ -18,7 +18,7 @@ import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing
 import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { PlainRecord } from '../produce/produce-request.ts';
 import { createFailure, type Failure, type RequestContext } from '../request.ts';
 

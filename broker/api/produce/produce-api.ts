@@ -30,7 +30,7 @@ import {
   type HostedPartitions,
   withLeaderHint,
 } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
 import { authorizeLock } from '../lock/guard-verifier.ts';
 import {

@@ -13,7 +13,7 @@ import {
   partitionOverheadBytes,
 } from '../../api/fetch/partition-reader.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
-import { RoutingApi } from '../../api/metadata/routing-api.ts';
+import type { RoutingApi } from '../../api/metadata/routing-api.ts';
 import { fetchWithoutEmptyBatches } from './empty-batches.ts';
 import { fetchError } from './errors.ts';
 import {
@@ -24,7 +24,8 @@ import {
   toPartitionRef,
   toTopicRef,
 } from './partitions.ts';
-import { type KafkaContext, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext } from './router.ts';
 
 type Request = RequestOf<typeof fetchApi>;
 type Response = ResponseOf<typeof fetchApi>;

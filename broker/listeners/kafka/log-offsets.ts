@@ -2,14 +2,14 @@
 
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../proto/kafka/messages/records.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { OffsetQuery, OffsetResult } from '../../api/fetch/offsets-api.ts';
 import { errorToFailure } from '../../api/request.ts';
 import { fetchError } from './errors.ts';
 import { resultReader, toKnownEpoch, toPartitionRef, toTopicRef } from './partitions.ts';
-import { KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
 
 type ListRequest = RequestOf<typeof listOffsetsApi>;
 type EpochRequest = RequestOf<typeof offsetForLeaderEpochApi>;

@@ -14,7 +14,8 @@ import type { Resource } from '../../security/authorizer.ts';
 import { metadataError } from './errors.ts';
 import { operationBits } from './operations.ts';
 import { lookupError, toEndpoint, toKafkaTopicName, toTopicRef } from './partitions.ts';
-import { type KafkaContext, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext } from './router.ts';
 
 type Request = RequestOf<typeof metadataApi>;
 type Response = ResponseOf<typeof metadataApi>;

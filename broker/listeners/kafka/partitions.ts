@@ -8,7 +8,7 @@ import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../../proto/model/offset.ts';
 import { noTopicId, type PartitionRef, type TopicRef } from '../../api/hosted-partitions.ts';
-import { RoutingApi } from '../../api/metadata/routing-api.ts';
+import type { RoutingApi } from '../../api/metadata/routing-api.ts';
 import type { Failure } from '../../api/request.ts';
 import { type ErrorMapping, type KafkaError, kafkaError } from './errors.ts';
 

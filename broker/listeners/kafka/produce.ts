@@ -9,7 +9,7 @@ import {
 } from '../../../proto/kafka/schema.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { RoutingApi } from '../../api/metadata/routing-api.ts';
+import type { RoutingApi } from '../../api/metadata/routing-api.ts';
 import type {
   PartitionWrite,
   ProduceResponse,
@@ -23,7 +23,8 @@ import {
   toPartitionRef,
   toTopicRef,
 } from './partitions.ts';
-import { type KafkaContext, type KafkaPeer, KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
+import { type KafkaContext, type KafkaPeer } from './router.ts';
 import { producerError, toProducerIdentity } from './transactions.ts';
 
 type Request = RequestOf<typeof produceApi>;

@@ -7,7 +7,7 @@ import { recordsFixture, topic } from './records-fixture.ts';
 describe('Metadata', () => {
   it('lists all topics for null, and for an empty list only in version 0', async () => {
     const { send } = await recordsFixture();
-    const orders = expect.objectContaining({ name: topic });
+    const orders: unknown = expect.objectContaining({ name: topic });
     expect((await send(metadataApi, 12, { topics: null })).topics).toContainEqual(orders);
     expect((await send(metadataApi, 0, { topics: [] })).topics).toContainEqual(orders);
     expect(await send(metadataApi, 12, { topics: [] })).toMatchObject({

@@ -54,15 +54,19 @@ export async function recordsFixture(config: Record<string, string> = {}) {
     run,
     connect,
     send,
-    async produce(records: Buffer, acks = -1, node = 2) {
+    produce: async (records: Buffer, acks = -1, node = 2) => {
       const { responses } = await send(produceApi, 12, produceRequest(records, acks), node);
       return responses[0]?.partitionResponses[0];
     },
-    async fetch(read: FetchedRange, request: Encodable<typeof fetchApi.request> = {}, node = 2) {
+    fetch: async (
+      read: FetchedRange,
+      request: Encodable<typeof fetchApi.request> = {},
+      node = 2,
+    ) => {
       const { responses } = await send(fetchApi, 12, { ...fetchRequest(read), ...request }, node);
       return responses[0]?.partitions[0];
     },
-    async listOffset(timestamp: number) {
+    listOffset: async (timestamp: number) => {
       const { topics } = await send(listOffsetsApi, 11, {
         replicaId: -1,
         topics: [{ name: topic, partitions: [{ timestamp }] }],
