@@ -16,7 +16,7 @@ import { interruptible } from '../waiting.ts';
 import { LeaseRenewer, LockLease } from './lease-renewer.ts';
 import { Lock } from './lock.ts';
 import { type LockHolder, toLockHolder } from './lock-admin.ts';
-import { LockRouter } from './lock-router.ts';
+import type { LockRouter } from './lock-router.ts';
 
 /** Options for {@link Client.lock} and {@link Client.tryLock}. */
 export interface LockOptions {

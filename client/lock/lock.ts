@@ -10,7 +10,7 @@ import { withJson } from '../json.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import type { Topic } from '../typed/topic.ts';
 import { invalidRequest } from '../validation.ts';
-import { LockLease } from './lease-renewer.ts';
+import type { LockLease } from './lease-renewer.ts';
 
 /** A partition that refuses the tokens of earlier holders. Returned by {@link Lock.fence}. */
 export interface FencedPartition {

@@ -63,5 +63,5 @@ await active;
 
 const log: string[] = [];
 for await (const record of hw.reader({ topic, from: 'earliest', follow: false }))
-  log.push(`${record.key} ${record.text()}`);
+  log.push(`${String(record.key)} ${record.text()}`);
 console.log(log.join(', '));

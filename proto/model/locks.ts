@@ -13,7 +13,7 @@ export interface LockGuard {
 
 const maxNameLength = 249;
 
-export function checkLockName(name: string): void {
+export function checkLockName(name: unknown): void {
   if (typeof name === 'string' && name.length <= maxNameLength && /^[!-~]+$/.test(name)) return;
   throw new HighwaterError(
     'INVALID_REQUEST',

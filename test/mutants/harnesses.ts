@@ -19,6 +19,7 @@ import type * as Partition from '../scenario/replication/random-partition-run.ts
 import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
+import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import { importMutant } from './mutants.ts';
 
@@ -171,6 +172,13 @@ export const harnesses: readonly Harness[] = [
     areas: ['kafka-group'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
       assertNoViolation(await module.simulateCluster(seed, { variants: ['kafka-groups'] })),
+    ),
+  },
+  {
+    name: 'lock-contention',
+    areas: ['lock'],
+    load: loader<typeof Locks>('test/sim/scenarios/lock-contention.ts', (module, seed) =>
+      module.simulateLockContention(seed),
     ),
   },
   {

@@ -56,7 +56,9 @@ describe('highwater lock', () => {
       value: 'blue',
     });
     expect((await lock('release', 'b').done).text).toContain('Released lock "b"');
-    expect(await holder.done).toEqual({ code: 1, text: expect.stringContaining('LOCK_LOST') });
+    const { code, text } = await holder.done;
+    expect(code).toBe(1);
+    expect(text).toContain('LOCK_LOST');
   });
 
   it('run does not leave the command running if it is killed itself', async () => {

@@ -4,7 +4,7 @@ import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type LockCoordinator,
   verifyTokenMethod,
@@ -14,7 +14,8 @@ import type { Admission } from '../admission.ts';
 import type { MetadataSource } from '../metadata-source.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
-import { TokenFloor, TokenFloors } from './core/token-floors.ts';
+import type { TokenFloor } from './core/token-floors.ts';
+import { TokenFloors } from './core/token-floors.ts';
 
 interface GuardVerifierOptions {
   readonly admission: Admission;

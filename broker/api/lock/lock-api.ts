@@ -9,16 +9,16 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
 import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
+import type { LockShard } from '../../coordinator/lock/lock-shard.ts';
 import {
   type ClaimRequest,
   type LockDescription,
   type LockPage,
-  LockShard,
   type LockWait,
 } from '../../coordinator/lock/lock-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import { OffsetsApi } from '../fetch/offsets-api.ts';
+import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, type PartitionRef, withLeaderHint } from '../hosted-partitions.ts';
 import type { MetadataSource } from '../metadata-source.ts';
 import {
@@ -28,7 +28,8 @@ import {
   type RequestContext,
   responseDeadline,
 } from '../request.ts';
-import { authorizeLock, GuardVerifier } from './guard-verifier.ts';
+import type { GuardVerifier } from './guard-verifier.ts';
+import { authorizeLock } from './guard-verifier.ts';
 
 interface LockApiOptions {
   readonly admission: Admission;

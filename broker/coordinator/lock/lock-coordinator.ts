@@ -2,7 +2,7 @@
 import { VerifyTokenResponse } from '../../../proto/generated/highwater/lock/v1/records.ts';
 import { LockGuard } from '../../../proto/generated/highwater/v1/common.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type CoordinatorOptions,
   CoordinatorRuntime,

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import type { Client } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import type { Lesson } from '../lesson.ts';
-import { LessonCluster } from '../lesson-cluster.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
 import type { Stage } from '../stage.ts';
 
 interface Invoice {
@@ -58,7 +58,10 @@ async function takeOver(stage: Stage, cluster: LessonCluster, topic: 'guarded' |
   await client.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 3 });
   const program = packagePath('dist/broker/demo/lessons/fencing-worker.js');
   const worker = fork(program, [topic, String(ttlMs), ...processes.brokers], { execArgv: [] });
-  stage.onClose(async () => void worker.kill('SIGKILL'));
+  stage.onClose(() => {
+    worker.kill('SIGKILL');
+    return Promise.resolve();
+  });
   const exited = new AbortController();
   worker.once('exit', () => exited.abort());
   const nextMessage = async () =>

@@ -3,7 +3,7 @@ import { lockService } from '../../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { MethodRouter } from './method-router.ts';
+import type { MethodRouter } from './method-router.ts';
 
 export function registerLockService(router: MethodRouter, { locks }: BrokerApi): void {
   router.unary(lockService.findLockCoordinators, async () => ({

@@ -30,9 +30,9 @@ import {
   type RequestContext,
   responseDeadline,
 } from '../../api/request.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type BrokerCaller,
-  BrokerCalls,
   type BrokerMethod,
   BrokerStreams,
   type BrokerStreamsOptions,

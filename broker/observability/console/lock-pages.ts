@@ -3,7 +3,7 @@
 import type { LocksResponse, LockView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleLock } from './console-client.ts';
-import { RequestFields } from './request-fields.ts';
+import type { RequestFields } from './request-fields.ts';
 
 /** Maximum locks per response. A filter finds the others. */
 const maxLocks = 500;

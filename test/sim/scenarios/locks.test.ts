@@ -2,14 +2,17 @@ import { describe, expect, it } from 'vitest';
 import { lockShardCount } from '../../../broker/coordinator/lock/core/lock-table.ts';
 import { openClient } from '../../../client/client.ts';
 import { sleep } from '../../../client/waiting.ts';
+import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
+import { produceApi } from '../../../proto/kafka/messages/records.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
+import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
-import { simulateCluster } from '../cluster/simulate.ts';
+import { simulateLockContention } from './lock-contention.ts';
 import { createScraper, startCluster } from './setup.ts';
 
 const name = 'indexer';
@@ -138,9 +141,7 @@ describe('locks', () => {
   });
 
   it('satisfy their invariants in a randomized run', async () => {
-    const { violation, reached } = await simulateCluster(1, { variants: ['locks'] });
-    expect(violation).toBeUndefined();
-    expect(reached.has('lock granted')).toBe(true);
+    await expect(simulateLockContention(1)).resolves.toBeUndefined();
   });
 });
 
@@ -175,6 +176,21 @@ describe('guarded writes', () => {
     const [end] = await run((await run(client.lock(name))).fence(topic));
     expect(end?.endOffset).toBeGreaterThan((await run(slow)).offset ?? Infinity);
     await expect(sendAtomically()).rejects.toMatchObject(lost);
+  });
+
+  it('cannot be bypassed with the Kafka protocol', async () => {
+    const { cluster, run, time, leaderOf } = await setUp({ 'guard.lock': name });
+    await time.advance(100);
+    const kafka = await run(cluster.connectKafka(leaderOf(topic, 0).id));
+    const builder = new BatchBuilder({ maxBytes: 1_024 });
+    builder.append(0, null, 'v');
+    const topicData = [{ name: topic, partitionData: [{ records: builder.seal() }] }];
+    const { responses } = await run(
+      kafka.send(produceApi, 9, { acks: -1, timeoutMs: 5_000, topicData }),
+    );
+    const result = responses[0]?.partitionResponses[0];
+    expect(result?.errorCode).toBe(kafkaErrors.INVALID_RECORD);
+    expect(result?.errorMessage).toContain('guarded by lock');
   });
 
   it('refuse made-up, foreign and released tokens without affecting the holder', async () => {

@@ -19,11 +19,11 @@ import {
   type GuardedRecord,
   type LockEvent,
 } from '../../../support/locks/lock-history.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { VirtualClock } from '../../../support/runtime/virtual-clock.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { VirtualClock } from '../../../support/runtime/virtual-clock.ts';
 import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 
 const auditMs = 120_000;
@@ -42,9 +42,9 @@ export class SimLocks {
   readonly #stop = new AbortController();
   readonly #running: Promise<void>[] = [];
 
-  constructor(cluster: SimCluster) {
+  constructor(cluster: SimCluster, random = cluster.world.random.fork('locks')) {
     this.#cluster = cluster;
-    this.#random = cluster.world.random.fork('locks');
+    this.#random = random;
   }
 
   async start(): Promise<void> {
@@ -78,7 +78,9 @@ export class SimLocks {
 
   async #readLog(): Promise<GuardedRecord[]> {
     const client = await this.#connect(this.#cluster.clientRuntime('lock-auditor'));
-    return readGuardedLog(client).finally(() => client.close());
+    const log = await readGuardedLog(client);
+    await client.close();
+    return log;
   }
 
   async #contend(name: string): Promise<void> {
@@ -94,6 +96,8 @@ export class SimLocks {
     const record = (event: LockEvent): void => {
       this.#events.push(event);
       world.reach(`lock ${event.kind}`);
+      // Random pauses rarely hit the holder.
+      if (event.kind === 'held' && random.below(60) === 0) void this.#pause(clock, 1_200);
       if (event.kind !== 'held') world.note(`${name} ${event.kind} ${event.token}`);
       else if (event.token >> 32n < this.#coordinatorEpoch)
         world.reach('lock held across a failover');
@@ -116,10 +120,14 @@ export class SimLocks {
     for (;;) {
       await world.sleep(random.below(6_000));
       if (this.#stop.signal.aborted) return;
-      clock.pause();
-      await world.sleep(random.below(2_000));
-      clock.resume();
+      await this.#pause(clock, random.below(2_000));
     }
+  }
+
+  async #pause(clock: VirtualClock, ms: number): Promise<void> {
+    clock.pause();
+    await this.#cluster.world.sleep(ms);
+    clock.resume();
   }
 
   /** Crashes alone would rarely hit the few partitions that matter here. */
