@@ -25,7 +25,7 @@ import { validateRecords } from '../../../proto/records/open-batch.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-policy.ts';
 import type { OffsetMap } from '../core/offset-map.ts';
-import { AbortedRanges } from '../core/transaction-index.ts';
+import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords, readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
 import { hashKey } from './offset-map-builder.ts';

@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { isControl } from '../../../proto/records/control-batch.ts';
 import { validateRecords } from '../../../proto/records/open-batch.ts';
 import { keyHashBytes, type OffsetMap } from '../core/offset-map.ts';
-import { AbortedRanges } from '../core/transaction-index.ts';
+import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords } from './batch-rewrite.ts';
 import {

@@ -1,7 +1,7 @@
 /**
  * Decides when to compact a log, which segments to include, and which records to keep.
  *
- * Only sealed, flushed segments below the high watermark are compacted, since ordinary truncation
+ * Only sealed, flushed segments below the LSO are compacted, since ordinary truncation
  * never reaches them. Below `cleanedTo` each key occurs once. The rest of the log is dirty.
  */
 
@@ -28,6 +28,7 @@ export interface CompactedSegment {
 export interface CompactionInput {
   /** The sealed segments, oldest first. */
   readonly segments: readonly CompactedSegment[];
+  /** Lowered to the last stable offset while a transaction is unfinished. */
   readonly highWatermark: number;
   /** Segments that end at or below it are flushed in place. */
   readonly flushedTo: number;

@@ -55,6 +55,7 @@ export interface RetainedSegment {
 export interface RetentionInput {
   /** Oldest first, ending with the active segment. */
   readonly segments: readonly RetainedSegment[];
+  /** Lowered to the last stable offset while a transaction is unfinished. */
   readonly highWatermark: number;
   readonly logStartOffset: number;
   readonly nowMs: number;

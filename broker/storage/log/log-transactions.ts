@@ -8,7 +8,7 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { ProducerState } from '../core/producer-state.ts';
+import type { ProducerState } from '../core/producer-state.ts';
 import {
   AbortedRanges,
   type AbortedTransaction,
@@ -18,7 +18,7 @@ import {
   TransactionIndex,
 } from '../core/transaction-index.ts';
 import type { LogKey } from '../log-key.ts';
-import { LogChanges, LogStore } from '../log-store.ts';
+import type { LogChanges, LogStore } from '../log-store.ts';
 import type { LogRead, ReadRequest } from './log-reader.ts';
 
 /** The log whose transactions are tracked. */

@@ -3,7 +3,7 @@
  * deleted. It shares no transaction logic with the broker.
  */
 
-import { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import {

@@ -1,10 +1,10 @@
 /** Checks replicas, readers and clients' results against the model of each partition (S27 to S30). */
 
 import { hideTransactions } from '../../../broker/api/fetch/transaction-filter.ts';
-import { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { TransactionOutcome } from '../../../proto/records/control-batch.ts';
 import { decodeBatches } from '../../broker/storage/cleaner/keyed-batches.ts';
-import { SimCluster } from '../cluster/sim-cluster.ts';
+import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { TopicPlan } from '../cluster/swarm.ts';
 import { type Checker, Violation } from '../world.ts';
 import { TransactionHistory } from './transaction-history.ts';

@@ -9,11 +9,11 @@ import {
   isTransactional,
 } from '../../../../proto/records/control-batch.ts';
 import { decodeBatches } from '../../../broker/storage/cleaner/keyed-batches.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { TransactionHistory } from '../../checkers/transaction-history.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { TransactionHistory } from '../../checkers/transaction-history.ts';
 import { choose } from '../../world.ts';
 import { KafkaConnections } from './kafka-connections.ts';
-import { TransactionStage } from './stage.ts';
+import type { TransactionStage } from './stage.ts';
 
 export interface CommittedReaderOptions {
   readonly topic: string;

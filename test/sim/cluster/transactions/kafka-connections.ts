@@ -3,8 +3,8 @@
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
-import { KafkaTestClient } from '../../../support/kafka-client.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { KafkaTestClient } from '../../../support/kafka-client.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 const requestTimeoutMs = 700;
 

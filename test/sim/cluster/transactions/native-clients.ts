@@ -1,10 +1,11 @@
 /** Transactions, atomic batches, plain writes and a transform, all through Highwater's client. */
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import { transactionTopics } from '../variants/transactions.ts';
-import { type PlannedTransaction, TransactionStage } from './stage.ts';
+import type { TransactionStage } from './stage.ts';
+import { type PlannedTransaction } from './stage.ts';
 
 const deliberateAbort = new Error('aborted by the workload');
 
@@ -93,7 +94,7 @@ export function runTransformer(
             value: copyOf(String(record.value)),
           });
           stage.cluster.world.note(
-            `${host} transforms ${record.partition}@${record.offset} ${record.value}`,
+            `${host} transforms ${record.partition}@${record.offset} ${String(record.value)}`,
           );
           stage.cluster.world.reach('record transformed');
           await stage.maybeStall(random);

@@ -9,11 +9,12 @@ import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
 import { initProducerIdApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
 import { addPartitionsToTxnApi, endTxnApi } from '../../../../proto/kafka/messages/transactions.ts';
 import { keyedBatch } from '../../../broker/storage/cleaner/keyed-batches.ts';
-import { KafkaTestClient } from '../../../support/kafka-client.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { KafkaTestClient } from '../../../support/kafka-client.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import { KafkaConnections } from './kafka-connections.ts';
-import { type PlannedRecord, TransactionStage } from './stage.ts';
+import type { TransactionStage } from './stage.ts';
+import { type PlannedRecord } from './stage.ts';
 
 /** Sends a request and returns its error code. */
 type Request = (connection: KafkaTestClient) => Promise<number | undefined>;

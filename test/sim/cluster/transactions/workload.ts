@@ -2,7 +2,7 @@
 
 import { TransactionChecker } from '../../checkers/transactions.ts';
 import { Violation } from '../../world.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import type { TransactionsPlan } from '../swarm.ts';
 import { transactionTopics } from '../variants/transactions.ts';
 import { CommittedReader } from './committed-reader.ts';

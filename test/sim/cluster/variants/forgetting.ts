@@ -38,12 +38,13 @@ export async function forgetAndRecover(cluster: SimCluster, forgetsMs: number): 
   const { world } = cluster;
   const [survivor, ...others] = cluster.nodes.filter(({ isVoter }) => isVoter);
   if (survivor === undefined) throw new Error('every cluster has a controller');
-  const { topics, compacted, groups } = cluster.swarm;
-  // The first group member causes the internal groups topic to be created.
+  const { topics, compacted, groups, transactions } = cluster.swarm;
+  // The first group member and the first transaction each cause an internal topic to be created.
   const count =
     topics.length +
     (compacted === undefined ? 0 : 1) +
-    (groups.length > 0 || cluster.swarm.hasKafkaGroups ? 1 : 0);
+    (transactions === undefined ? 0 : transactions.topics.length + 1) +
+    (groups.length > 0 || cluster.swarm.hasKafkaGroups || transactions !== undefined ? 1 : 0);
   const knowsAll = (): boolean => {
     const image = survivor.running?.controller?.image;
     return image?.topics.size === count && image.brokers.size === cluster.brokers.length;
