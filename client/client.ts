@@ -4,7 +4,7 @@ import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { RpcConnector, RpcHeaders } from '../proto/runtime/rpc.ts';
+import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
@@ -14,6 +14,12 @@ import type { ClientContext } from './client-context.ts';
 import { ClientLog, type ClientLogger } from './client-log.ts';
 import { connectError } from './connect-errors.ts';
 import { type ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
+import {
+  ClientCredentials,
+  type CredentialOptions,
+  findInvalidCredentials,
+  isHeaderText,
+} from './connection/credentials.ts';
 import { observeConnector } from './connection/observed-connector.ts';
 import { ReachabilityMonitor } from './connection/reachability-monitor.ts';
 import { Consumer } from './consumer/consumer.ts';
@@ -35,14 +41,9 @@ import { formatValue, isHostPort } from './validation.ts';
 import { abortError } from './waiting.ts';
 
 /** Options for connecting to a cluster. */
-export interface ClientOptions {
+export interface ClientOptions extends CredentialOptions {
   /** Bootstrap brokers, as `host:port`. The client discovers the others from the metadata. */
   readonly brokers: readonly string[];
-  /**
-   * Bearer token sent with every request.
-   * @defaultValue no token
-   */
-  readonly token?: string;
   /**
    * Name of this client in broker logs and group listings.
    * @defaultValue no name
@@ -87,17 +88,20 @@ export class Client implements AsyncDisposable {
   readonly locks: LockAdmin;
   readonly #lockManager: LockManager;
   readonly #context: ClientContext;
+  readonly #credentials: ClientCredentials;
   /** Open producers, consumers and readers, which are closed with the client. */
   readonly #resources = new Set<{ close(): Promise<void> }>();
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
   /** @internal */
-  constructor(runtime: ClientRuntime, options: ClientOptions) {
-    const log = new ClientLog(runtime, options.logger);
+  constructor(runtime: ClientRuntime, options: ClientOptions, credentials: ClientCredentials) {
+    const { logger, clientId } = options;
+    const log = new ClientLog(runtime, logger);
+    this.#credentials = credentials;
     const channels = new ConnectionPool(
-      this.#monitorReachability(runtime, log),
-      requestHeaders(options),
+      credentials.attachTo(this.#monitorReachability(runtime, log)),
+      clientId === undefined ? {} : { 'highwater-client': clientId },
     );
     const metadata = new MetadataWatcher({ runtime, channels, brokers: options.brokers });
     const calls = new AdminCalls(runtime, channels, metadata, log);
@@ -257,6 +261,7 @@ export class Client implements AsyncDisposable {
     await Promise.all(Array.from(this.#resources, (resource) => resource.close()));
     // Locks go last, because they may guard the writes that were just flushed.
     await this.#lockManager.close();
+    this.#credentials.close();
     this.#context.metadata.close();
     await this.#context.channels.close();
   }
@@ -299,7 +304,17 @@ export async function openClient(
   const problem = findInvalidOption(options);
   if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
   if (options.signal?.aborted === true) throw abortError(options.signal);
-  const client = new Client(runtime, options);
+  const credentials = new ClientCredentials(
+    options,
+    runtime,
+    new ClientLog(runtime, options.logger),
+  );
+  if (typeof options.token === 'function')
+    await credentials.fetchToken(
+      options.connectTimeoutMs ?? defaultConnectTimeoutMs,
+      options.signal,
+    );
+  const client = new Client(runtime, options, credentials);
   try {
     await client.connected(options);
     return client;
@@ -324,9 +339,9 @@ function normalizeAddress(text: string): string {
   return address === undefined ? text : formatHostPort(address);
 }
 
-/** Describes the first invalid option. Never includes the token, because errors end up in logs. */
+/** Describes the first invalid option. */
 function findInvalidOption(options: ClientOptions): string | undefined {
-  const { brokers, connectTimeoutMs = 0, token = '', clientId = '' } = options;
+  const { brokers, connectTimeoutMs = 0, clientId = '' } = options;
   if (!Array.isArray(brokers) || brokers.length === 0)
     return 'brokers: expected a list of host:port';
   const invalidIndex = brokers.findIndex((address: string) => !isHostPort(address));
@@ -334,19 +349,7 @@ function findInvalidOption(options: ClientOptions): string | undefined {
     return `brokers: invalid address ${formatValue(brokers[invalidIndex])}; expected host:port`;
   if (typeof connectTimeoutMs !== 'number' || !(connectTimeoutMs >= 0))
     return `connectTimeoutMs ${formatValue(connectTimeoutMs)}: expected a number >= 0`;
-  const invalidHeader = Object.entries({ token, clientId }).find(([, text]) => !isHeaderText(text));
-  if (invalidHeader === undefined) return undefined;
-  return `${invalidHeader[0]}: expected printable ASCII without leading or trailing whitespace`;
-}
-
-function isHeaderText(text: unknown): boolean {
-  return typeof text === 'string' && /^[ -~]*$/.test(text) && text.trim() === text;
-}
-
-function requestHeaders(options: ClientOptions): RpcHeaders {
-  const { token, clientId } = options;
-  return {
-    ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-    ...(clientId === undefined ? {} : { 'highwater-client': clientId }),
-  };
+  if (!isHeaderText(clientId))
+    return 'clientId: expected printable ASCII without leading or trailing whitespace';
+  return findInvalidCredentials(options);
 }

@@ -41,6 +41,9 @@ export interface ConnectOptions extends ClientOptions {
 
 const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   brokers: true,
+  user: true,
+  password: true,
+  allowPlaintextPassword: true,
   token: true,
   clientId: true,
   connectTimeoutMs: true,
@@ -80,6 +83,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     clock: nodeClock,
     random: nodeRandom,
     tracing: await selectTracing(options, log),
+    isEncrypted: tls !== undefined,
     hasCertificate,
     warn,
   };

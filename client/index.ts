@@ -83,6 +83,7 @@ export type {
 export type { Client } from './client.ts';
 export type { ClientLogger } from './client-log.ts';
 export { type ConnectOptions, connect } from './connect.ts';
+export type { CredentialOptions } from './connection/credentials.ts';
 export type { Consumer } from './consumer/consumer.ts';
 export type {
   ConsumerEvent,

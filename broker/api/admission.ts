@@ -1,6 +1,6 @@
 /**
- * The gate that every request passes, whatever its protocol: authentication, authorization, the
- * node-wide memory limits and request metrics. A broker has one, shared by all listeners.
+ * The gate that every request passes, whatever its protocol: authentication, authorization, quotas,
+ * the node-wide memory limits and request metrics. A broker has one, shared by all listeners.
  */
 
 import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
@@ -19,6 +19,7 @@ import {
   type TopicRef,
 } from './hosted-partitions.ts';
 import type { MetadataSource } from './metadata-source.ts';
+import { Quotas } from './quotas.ts';
 import { createFailure, type Failure, failureToError, type RequestContext } from './request.ts';
 
 export interface AdmissionOptions {
@@ -40,6 +41,8 @@ export interface AdmissionLimits {
 /** What a listener knows about a new request or stream. */
 export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'signal' | 'soon'> {
   readonly credentials: Credentials;
+  /** Aborts when the connection closes. Without it, the connection does not count towards a quota. */
+  readonly connectionClosed?: AbortSignal | undefined;
   readonly timeoutMs: number;
 }
 
@@ -55,6 +58,7 @@ export const forwardingBroker: Principal = {
 
 export class Admission {
   readonly traffic: TrafficStats;
+  readonly quotas: Quotas;
   /**
    * Bytes read for consumers and not yet sent. Views of the tail cache are not counted, because the
    * log owns that memory however many consumers receive it.
@@ -86,22 +90,39 @@ export class Admission {
     this.#pauseThreshold = effective.pendingWritesPauseThreshold;
     this.unsentReads = new MemoryBudget(effective.maxUnsentReadBytes);
     this.traffic = options.traffic;
+    this.quotas = new Quotas(options);
     this.traffic.trackUnsentReads(this.unsentReads);
   }
 
-  /** Authenticates a request and creates its context. Throws UNAUTHENTICATED. */
-  admit({ credentials, connection, timeoutMs, signal, soon }: IncomingRequest): RequestContext {
-    const principal = this.#access.authenticate(credentials, connection);
-    return { principal, connection, deadlineMs: this.#clock.now() + timeoutMs, signal, soon };
+  /** Authenticates a request and creates its context. Throws like `identify`. */
+  admit(request: IncomingRequest): RequestContext {
+    const { connection, timeoutMs, signal, soon } = request;
+    return {
+      principal: this.identify(request),
+      connection,
+      deadlineMs: this.#clock.now() + timeoutMs,
+      signal,
+      soon,
+    };
   }
 
-  /** Whether requests with these credentials would be authenticated. */
-  accepts(credentials: Credentials, connection: string): boolean {
+  /** Throws UNAUTHENTICATED, or OVERLOADED if the connection exceeds its principal's quota. */
+  identify({
+    credentials,
+    connection,
+    connectionClosed,
+  }: Pick<IncomingRequest, 'credentials' | 'connection' | 'connectionClosed'>): Principal {
+    const principal = this.#access.authenticate(credentials, connection);
+    if (connectionClosed !== undefined) this.quotas.admitConnection(principal, connectionClosed);
+    return principal;
+  }
+
+  /** The principal that requests with these credentials would have, if any. */
+  tryIdentify(credentials: Credentials, connection: string): Principal | undefined {
     try {
-      this.#access.authenticate(credentials, connection);
-      return true;
+      return this.#access.authenticate(credentials, connection);
     } catch {
-      return false;
+      return undefined;
     }
   }
 

@@ -42,6 +42,7 @@ import { ReplicaManager } from '../replication/replica-manager.ts';
 import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
 import { AccessControl } from '../security/access-control.ts';
+import type { AuthenticationPolicy } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { Machine } from './machine.ts';
@@ -103,7 +104,7 @@ export class BrokerRole {
     const { links, membership } = this.#cluster;
     this.metadata = new MetadataCache(() => this.image, membership);
     // The first listener, so that streams end before they can send anything from the new metadata.
-    this.metadata.watch(() => options.access.authorizer.notifyWatchers());
+    this.metadata.watch(() => options.access.onMetadataChanged());
     this.#controllerChannel = new ControllerChannel({
       nodeId,
       links,
@@ -159,7 +160,7 @@ export class BrokerRole {
   }
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
-  serve(server: RpcServer): void {
+  serve(server: RpcServer, policy: AuthenticationPolicy): void {
     const { nodeId, machine, directory, access } = this.#options;
     const { clock, logger, random } = machine;
     invariant(
@@ -210,6 +211,8 @@ export class BrokerRole {
       new KafkaListener({
         router: createKafkaRouter(api),
         admission: api.admission,
+        logins: access.logins,
+        policy,
         clock,
         logger,
       }),

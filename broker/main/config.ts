@@ -15,8 +15,10 @@ const cliVariables = new Set([
   'HIGHWATER_CLIENT_TLS_CERT',
   'HIGHWATER_CLIENT_TLS_KEY',
   'HIGHWATER_CONFIG',
+  'HIGHWATER_PASSWORD',
   'HIGHWATER_PROFILE',
   'HIGHWATER_TOKEN',
+  'HIGHWATER_USER',
 ]);
 /**
  * Matches the variables that Kubernetes injects for a service named `highwater` or `highwater-*`,

@@ -6,6 +6,10 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import {
+  parseBasicCredentials,
+  parseBearerToken,
+} from '../../proto/security/authorization-header.ts';
 import { consoleAccess, metricsAccessCheck } from '../listeners/http/access.ts';
 import { serveConsole } from '../listeners/http/console-routes.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
@@ -74,7 +78,7 @@ export class NodeHttp {
       certificates,
       quorum: config.quorum,
       address: consoleAccess(config).kind === 'on' ? address : '',
-      connect: consoleClientFactory(machine),
+      connect: consoleClientFactory(machine, config.allowsPlaintextPasswords),
     });
     const metrics = nodeMetrics(node, this.#console.telemetry);
     serveMetrics(this.#server, metrics, clock, metricsAccessCheck(config, access));
@@ -88,17 +92,28 @@ export class NodeHttp {
 }
 
 /** Supplies the web console with real clients, which it cannot import itself. */
-export function consoleClientFactory({ clock, random }: Pick<Machine, 'clock' | 'random'>) {
-  return (brokers: readonly string[], token?: string, certificates?: Certificates) => {
+export function consoleClientFactory(
+  { clock, random }: Pick<Machine, 'clock' | 'random'>,
+  allowPlaintextPassword = false,
+) {
+  return (brokers: readonly string[], authorization?: string, certificates?: Certificates) => {
     const tls = certificates && { tls: () => internalClientTls(certificates) };
     return openClient(
-      { clock, random, connector: new GrpcConnector({ clock, ...tls }) },
+      {
+        clock,
+        random,
+        isEncrypted: tls !== undefined,
+        connector: new GrpcConnector({ clock, ...tls }),
+      },
       {
         brokers,
         clientId: 'dashboard',
         connectTimeoutMs: 3_000,
+        allowPlaintextPassword,
         // If only this node lacks a tokens file, its users must not get the node's own roles.
-        token: token ?? anonymousToken,
+        ...(parseBasicCredentials(authorization) ?? {
+          token: parseBearerToken(authorization) ?? anonymousToken,
+        }),
       },
     );
   };

@@ -21,6 +21,7 @@ import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
 import { NodeReadiness } from '../observability/readiness.ts';
 import { AccessControl, createAccessControl } from '../security/access-control.ts';
+import { authenticationPolicy } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
@@ -106,7 +107,10 @@ class NodeLifecycle {
     const machine = this.#machine;
     const { nodeId, roles, quorum, peerListen } = config;
     const { logger } = machine;
-    const access = createAccessControl(config, machine, () => this.#currentImage());
+    const access = createAccessControl(config, machine, {
+      image: () => this.#currentImage(),
+      clusterId: () => this.#directory?.identity?.clusterId ?? noCluster,
+    });
     const directory = await DataDirectory.open(
       machine.fileSystem,
       machine.absolutePath(config.dataDirectory),
@@ -252,11 +256,12 @@ class NodeLifecycle {
       settings: config.described,
       onFailure: this.#fail,
     });
+    const policy = authenticationPolicy(config, config.tlsCert !== undefined);
     this.#rpc = this.#machine.createRpcServer(
       () => readiness.isReady,
-      (call) => access.authenticate(call, call.remote),
+      (call) => access.signIn(call, call.remote, policy),
     );
-    this.#broker.serve(this.#rpc);
+    this.#broker.serve(this.#rpc, policy);
     const port = await this.#rpc.listen(config.listen.host, config.listen.port);
     return config.advertisedListen ?? { host: config.listen.host, port };
   }

@@ -6,6 +6,7 @@ import { canonicalIpAddress, isLoopback, parseHostPort } from '../../proto/model
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
+import { parseBasicCredentials } from '../../proto/security/authorization-header.ts';
 import { AuditLog } from './audit-log.ts';
 import {
   type Authenticator,
@@ -16,6 +17,9 @@ import {
   permissionsKey,
 } from './authenticator.ts';
 import { Authorizer } from './authorizer.ts';
+import { LoginAuthenticator } from './login/login-authenticator.ts';
+import type { PasswordsOptions } from './login/passwords.ts';
+import type { AuthenticationPolicy } from './login/policy.ts';
 import { reloadable } from './reloadable.ts';
 import { hasCertificateEntries, tokenAuthenticator } from './token-authenticator.ts';
 
@@ -24,6 +28,8 @@ const maxRememberedLogins = 16_384;
 export class AccessControl {
   readonly authorizer: Authorizer;
   readonly audit: AuditLog;
+  /** Verifies passwords and OIDC tokens. Undefined if authentication is off. */
+  readonly logins: LoginAuthenticator | undefined;
   readonly #authenticator: Authenticator;
   /** The last login on recent connections, oldest first. Clients repeat their credentials with every call. */
   readonly #logins = new Map<
@@ -36,11 +42,31 @@ export class AccessControl {
     this.#authenticator = authenticator;
     this.authorizer = new Authorizer(image, audit);
     this.audit = audit;
+    this.logins = authenticator instanceof LoginAuthenticator ? authenticator : undefined;
   }
 
   /** False if authentication is off, so that ACLs have no effect. */
   get isEnforced(): boolean {
     return this.#authenticator !== openAuthenticator;
+  }
+
+  /** Like `authenticate`, but first verifies a password or OIDC token that this node has not seen yet. */
+  signIn(
+    credentials: Credentials,
+    connection: string,
+    policy: AuthenticationPolicy,
+  ): Principal | Promise<Principal> {
+    const authenticate = (): Principal => this.authenticate(credentials, connection);
+    return (
+      this.logins?.prepare(credentials, hostOf(connection), policy)?.then(authenticate) ??
+      authenticate()
+    );
+  }
+
+  /** Call this after each metadata change, before anything is served from it. */
+  onMetadataChanged(): void {
+    this.logins?.onMetadataChanged();
+    this.authorizer.notifyWatchers();
   }
 
   /** Identifies the client at the `host:port` of `connection`, or throws UNAUTHENTICATED. */
@@ -82,12 +108,15 @@ export class AccessControl {
 }
 
 /** Undefined for a client that does not try to sign in, such as a health probe. */
-function mechanismOf({ headers, certificateSubject }: Credentials): string | undefined {
+function mechanismOf({ headers, certificateSubject, login }: Credentials): string | undefined {
+  if (login !== undefined) return login.mechanism;
+  if (parseBasicCredentials(headers['authorization']) !== undefined) return 'password';
   if (headers['authorization'] !== undefined) return 'token';
   return certificateSubject === undefined ? undefined : 'certificate';
 }
 
-function hostOf(connection: string): string {
+/** The canonical IP address in a connection's `host:port`. */
+export function hostOf(connection: string): string {
   const [host = ''] = (parseHostPort(connection)?.host ?? connection).split('%');
   return canonicalIpAddress(host) ?? host;
 }
@@ -100,22 +129,32 @@ export function createAccessControl(
     readonly auditLogger?: Logger;
     readonly authenticator?: Authenticator | undefined;
   },
-  image: () => MetadataImage,
+  cluster: Pick<PasswordsOptions, 'image' | 'clusterId'>,
 ): AccessControl {
   const { clock, logger, auditLogger = logger } = dependencies;
   const knowsClients = config.requiresAuthentication || config.requiresClientCertificates;
   const audit = new AuditLog(knowsClients ? auditLogger : silentLogger, clock);
-  return new AccessControl(
-    dependencies.authenticator ?? createAuthenticator(config, dependencies),
-    image,
+  const tokensFile = dependencies.authenticator ?? createAuthenticator(config, dependencies);
+  if (!config.requiresAuthentication) return new AccessControl(tokensFile, cluster.image, audit);
+  const { superUser, oidc } = config;
+  const logins = new LoginAuthenticator({
+    ...cluster,
+    tokensFile,
+    superUser,
+    oidc,
     audit,
-  );
+    clock,
+    logger,
+  });
+  logins.refreshKeys();
+  dependencies.onReload(() => logins.refreshKeys());
+  return new AccessControl(logins, cluster.image, audit);
 }
 
 interface AuthenticatorDependencies {
   readonly logger: Logger;
   readText(path: string): string;
-  /** Registers a listener to call whenever the tokens file may have changed. */
+  /** Registers a listener to call every minute and on SIGHUP. */
   onReload(listener: () => void): void;
 }
 
@@ -174,7 +213,7 @@ function checkListenersAreProtected(config: NodeConfig): void {
   if (exposed.length === 0) return;
   throw new HighwaterError(
     'INVALID_CONFIG',
-    `${exposed.join(', ')}: a non-loopback address requires TLS and authentication; set tls-cert, tls-key and tokens-file, or set insecure-listen`,
+    `${exposed.join(', ')}: a non-loopback address requires TLS and authentication; set tls-cert, tls-key and tokens-file (or super-user), or set insecure-listen`,
   );
 }
 

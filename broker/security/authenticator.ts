@@ -18,7 +18,20 @@ export interface Principal extends Identity {
 }
 
 /** The request headers and the verified certificate subject that a client presented. */
-export type Credentials = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
+export interface Credentials extends Pick<RpcCallContext, 'headers' | 'certificateSubject'> {
+  /** The result of a SASL exchange, which takes precedence. */
+  readonly login?: Login;
+}
+
+/** A verified password or token. Checking that it still holds is cheap enough for every request. */
+export interface Login {
+  readonly identity: Identity;
+  /** The mechanism's name in the audit log. */
+  readonly mechanism: string;
+  /** On the scale of `clock.now()`. May be infinite. */
+  readonly expiresAtMs: number;
+  isRevoked(): boolean;
+}
 
 export interface Authenticator {
   /** Throws UNAUTHENTICATED if required credentials are missing or unknown. */

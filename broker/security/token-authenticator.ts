@@ -8,6 +8,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { validRoles } from '../../proto/metadata/roles.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { parseBearerToken } from '../../proto/security/authorization-header.ts';
 import { type Authenticator, type Identity, permissionsKey } from './authenticator.ts';
 import { parseRole } from './core/acl-index.ts';
 
@@ -61,13 +62,9 @@ function unauthenticatedMessage(
   if (token !== undefined) return 'unknown bearer token';
   if (subject !== undefined)
     return `no bearer token was sent, and the client certificate (${certificatePrefix}${subject}) is not in the tokens file`;
-  const message = 'authentication required: send a bearer token (authorization: Bearer TOKEN)';
+  const message =
+    'authentication required: sign in with a user and password, or send a bearer token (authorization: Bearer TOKEN)';
   return acceptsCertificates ? `${message} or a known client certificate` : message;
-}
-
-/** Extracts the token from an `authorization` header. The scheme is case-insensitive. */
-export function parseBearerToken(header = ''): string | undefined {
-  return /^bearer +(.*)$/i.exec(header)?.[1];
 }
 
 function parseLine(line: string, lineNumber: number): TokenEntry[] {

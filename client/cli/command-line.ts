@@ -235,6 +235,7 @@ function overviewHelp(commands: readonly CommandSummary[]): string {
     '',
     'Environment: HIGHWATER_BROKERS, HIGHWATER_TOKEN and HIGHWATER_CLIENT_TLS_{CA,CERT,KEY} set the',
     'defaults of --brokers, --token and --tls-{ca,cert,key}. HIGHWATER_PROFILE selects a saved profile.',
+    'HIGHWATER_USER and HIGHWATER_PASSWORD sign in with a password.',
     '',
     'Exit codes: 0 success, 1 failure, 2 usage error, 3 cluster unreachable, 4 check failed,',
     '5 partitions unavailable, 130 interrupted.',

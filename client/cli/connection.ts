@@ -6,11 +6,13 @@ import { nearestWord } from '../../proto/model/nearest-word.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
+import type { CredentialOptions } from '../connection/credentials.ts';
 import { isHostPort } from '../validation.ts';
 import { parseInteger } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
 import { applyProfile } from './profiles.ts';
 import { reportOutages, warningLogger } from './progress.ts';
+import { readSecret } from './stdin.ts';
 import { toBaseUnit } from './units.ts';
 
 /** Options accepted by every command that connects to a cluster. */
@@ -25,6 +27,16 @@ export const clusterOptions: readonly CommandOption[] = [
     short: 'b',
     value: 'HOST:PORT,…',
     description: 'Bootstrap brokers (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
+  },
+  {
+    name: 'user',
+    value: 'NAME',
+    description:
+      'User to sign in as (default $HIGHWATER_USER). Prompts unless $HIGHWATER_PASSWORD is set.',
+  },
+  {
+    name: 'allow-plaintext-password',
+    description: 'Send the password to other machines even without TLS.',
   },
   {
     name: 'token',
@@ -67,7 +79,6 @@ export async function withClient<Result>(
   const brokers = parseBrokers(
     context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092',
   );
-  const token = context.option('token') ?? environment['HIGHWATER_TOKEN'];
   const tls = loadTls({ ...context, environment });
   const timeout = toBaseUnit(context.option('timeout') ?? '5s', 'ms', '--timeout');
   const options = {
@@ -75,7 +86,7 @@ export async function withClient<Result>(
     signal: context.signal,
     clientId: 'highwater-cli',
     connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
-    ...(token === undefined ? {} : { token }),
+    ...(await loadCredentials({ ...context, environment })),
   };
   const client = await (context.machine === undefined
     ? connect({ ...options, logger: warningLogger(context), ...(tls === undefined ? {} : { tls }) })
@@ -134,6 +145,24 @@ async function addTopicSuggestion({ admin }: Client, error: unknown): Promise<un
     outcome,
     facts,
   });
+}
+
+/** An option overrides the other kind of credentials in the environment or profile. */
+async function loadCredentials(context: CommandContext): Promise<CredentialOptions> {
+  const { HIGHWATER_USER, HIGHWATER_PASSWORD, HIGHWATER_TOKEN } = context.environment;
+  const user = context.option('user') ?? (context.has('token') ? undefined : HIGHWATER_USER);
+  const token = context.option('token') ?? (context.has('user') ? undefined : HIGHWATER_TOKEN);
+  if (!user) return { token };
+  if (token)
+    throw new UsageError('both a user and a token are set; choose one with --user or --token');
+  const password =
+    HIGHWATER_PASSWORD ??
+    (context.isInteractive === true
+      ? await readSecret(context, `Password to sign in as ${user}:`)
+      : '');
+  if (password === '')
+    throw new UsageError(`set HIGHWATER_PASSWORD to sign in as ${JSON.stringify(user)}`);
+  return { user, password, allowPlaintextPassword: context.has('allow-plaintext-password') };
 }
 
 function loadTls(context: CommandContext): ClientTls | undefined {

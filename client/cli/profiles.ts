@@ -1,4 +1,4 @@
-/** Named connection settings. They may include tokens, so only the owner can read the file. */
+/** Named connection settings. They may include secrets, so only the owner can read the file. */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type CommandContext, UsageError } from './command.ts';
@@ -7,6 +7,8 @@ import { type CommandContext, UsageError } from './command.ts';
 export const profileVariables: ReadonlyMap<string, string> = new Map([
   ['brokers', 'HIGHWATER_BROKERS'],
   ['token', 'HIGHWATER_TOKEN'],
+  ['user', 'HIGHWATER_USER'],
+  ['password', 'HIGHWATER_PASSWORD'],
   ['tls-ca', 'HIGHWATER_CLIENT_TLS_CA'],
   ['tls-cert', 'HIGHWATER_CLIENT_TLS_CERT'],
   ['tls-key', 'HIGHWATER_CLIENT_TLS_KEY'],

@@ -33,6 +33,8 @@ export interface ClientRuntime {
   readonly connector: RpcConnector;
   /** Set if the application uses OpenTelemetry. */
   readonly tracing?: Tracing | undefined;
+  /** Whether the connector uses TLS. */
+  readonly isEncrypted?: boolean;
   /** Whether the connector presents a client certificate. */
   readonly hasCertificate?: boolean;
   /** Reports problems that no request fails with. */
@@ -43,7 +45,7 @@ export interface ClientRuntime {
 type ChannelPurpose = 'control' | 'produce' | 'fetch';
 
 export class ConnectionPool {
-  /** Sent with every request: the bearer token and the client ID. */
+  /** Sent with every request. */
   readonly headers: RpcHeaders;
   readonly #connector: RpcConnector;
   readonly #channels = new Map<string, SharedChannel>();

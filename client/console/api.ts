@@ -1,6 +1,6 @@
-/** HTTP requests to the node that serves the console, with the user's token if one is set. */
+/** HTTP requests to the node that serves the console, with the user's credentials if there are any. */
 
-const tokenKey = 'highwater-token';
+const authorizationKey = 'highwater-authorization';
 const timeoutMs = 15_000;
 
 /** A failed request. `status` is 0 if no response arrived. */
@@ -18,19 +18,30 @@ export class ApiError extends Error {
 
 export type Fields = Readonly<Record<string, string | number>>;
 
-/** Stores the token for this browser tab only. Undefined signs out. */
-export function saveToken(token: string | undefined): void {
-  if (token === undefined) sessionStorage.removeItem(tokenKey);
-  else sessionStorage.setItem(tokenKey, token);
+/** Credentials are stored for this browser tab only. */
+export function saveToken(token: string): void {
+  sessionStorage.setItem(authorizationKey, `Bearer ${token}`);
 }
 
-export function hasToken(): boolean {
-  return sessionStorage.getItem(tokenKey) !== null;
+export function savePassword(user: string, password: string): void {
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  sessionStorage.setItem(authorizationKey, `Basic ${btoa(String.fromCodePoint(...bytes))}`);
+}
+
+export function forgetCredentials(): void {
+  sessionStorage.removeItem(authorizationKey);
+}
+
+/** The kind of credentials that are stored, if any. */
+export function savedCredentials(): 'token' | 'password' | undefined {
+  const authorization = sessionStorage.getItem(authorizationKey);
+  if (authorization === null) return undefined;
+  return authorization.startsWith('Basic') ? 'password' : 'token';
 }
 
 export function authHeaders(): Record<string, string> {
-  const token = sessionStorage.getItem(tokenKey);
-  return token === null ? {} : { authorization: `Bearer ${token}` };
+  const authorization = sessionStorage.getItem(authorizationKey);
+  return authorization === null ? {} : { authorization };
 }
 
 /** Adds the fields that are not empty as a query string. */

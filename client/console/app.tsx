@@ -1,7 +1,7 @@
 /** The web console's entry point: the navigation, the top bar and the page for the current URL. */
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { hasToken, saveToken } from './api.ts';
+import { forgetCredentials, savedCredentials } from './api.ts';
 import { ConnectionBanner, SignIn } from './components/connection.tsx';
 import { Empty, Loading, Page, Pill } from './components/layout.tsx';
 import { AccessPage } from './pages/access.tsx';
@@ -123,7 +123,7 @@ function TopBar() {
     lost: 'disconnected',
   };
   const signOut = (): void => {
-    saveToken(undefined);
+    forgetCredentials();
     location.reload();
   };
   return (
@@ -151,7 +151,7 @@ function TopBar() {
         </select>
       )}
       <ThemeButton />
-      {hasToken() && (
+      {savedCredentials() && (
         <button type="button" class="plain" onClick={signOut}>
           Sign out {session?.principal}
         </button>

@@ -15,6 +15,7 @@ import {
   unknownSetting,
   validateSetting,
 } from './setting.ts';
+import { saslMechanisms } from './users.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -34,6 +35,11 @@ const matching = (pattern: RegExp, expected: string): SettingType => ({
   pattern,
   expected,
 });
+const listOf = (values: readonly string[]): SettingType =>
+  matching(
+    new RegExp(`^(${values.join('|')})(,(${values.join('|')}))*$`),
+    `a comma-separated list of ${values.join(', ')}`,
+  );
 
 const credentialPath = matching(/^.*$/s, 'a path');
 const password = matching(/^.*$/s, 'a password');
@@ -222,6 +228,60 @@ const definitions = {
     '',
     'Password of the super-user. It has no flag, because other local users can read a command line.',
   ),
+  'allow-plaintext-passwords': define(
+    { kind: 'boolean' },
+    'false',
+    'Accept passwords from other machines without TLS, for example behind a proxy that terminates it.',
+  ),
+  'sasl-mechanisms': define(
+    listOf(saslMechanisms),
+    saslMechanisms.join(),
+    'SASL mechanisms that Kafka clients may use once authentication is on.',
+  ),
+  'sasl-session-ms': define(
+    ms(0, 30 * dayMs),
+    0,
+    'Kafka clients must authenticate again after this long. 0 means only when their token expires.',
+  ),
+  'oidc-issuer': define(
+    matching(/^\S*$/, 'an issuer without spaces'),
+    '',
+    'The exact "iss" claim of accepted OIDC tokens. Turns authentication on, together with oidc-audience and oidc-jwks-url.',
+  ),
+  'oidc-audience': define(
+    matching(/^.*$/, 'an audience'),
+    '',
+    'A value that the "aud" claim of an OIDC token must contain.',
+  ),
+  'oidc-jwks-url': define(
+    matching(
+      /^$|^(https:\/\/[^\s/@]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?)\/\S*$/,
+      'an https URL, or an http URL on loopback',
+    ),
+    '',
+    'Where the OIDC provider publishes its signing keys.',
+  ),
+  'oidc-algorithms': define(
+    listOf([
+      'RS256',
+      'RS384',
+      'RS512',
+      'PS256',
+      'PS384',
+      'PS512',
+      'ES256',
+      'ES384',
+      'ES512',
+      'EdDSA',
+    ]),
+    'RS256,ES256',
+    'Accepted signature algorithms of OIDC tokens.',
+  ),
+  'oidc-principal-claim': define(
+    matching(/^\S+$/, 'the name of a claim'),
+    'sub',
+    'The claim of an OIDC token that names the principal. Users must not be able to choose its value.',
+  ),
   dashboard: define(
     oneOf('auto', 'on', 'off'),
     'auto',
@@ -334,7 +394,14 @@ function toConfig(text: (name: SettingName) => string) {
     requiresClientCertificates: text('tls-ca') !== '' && text('tls-client-auth') === 'required',
     tokensFile: path('tokens-file'),
     superUser: parseSuperUser(text('super-user'), text('super-user-password')),
-    requiresAuthentication: text('tokens-file') !== '' || text('super-user') !== '',
+    requiresAuthentication:
+      text('tokens-file') !== '' || text('super-user') !== '' || text('oidc-issuer') !== '',
+    allowsPlaintextPasswords: text('allow-plaintext-passwords') === 'true',
+    saslMechanisms: saslMechanisms.filter((name) =>
+      text('sasl-mechanisms').split(',').includes(name),
+    ),
+    saslSessionMs: number('sasl-session-ms'),
+    oidc: parseOidc(text),
     dashboard: text('dashboard') as 'auto' | 'on' | 'off',
     dashboardReadOnly: text('dashboard-read-only') === 'true',
     insecureListen: text('insecure-listen') === 'true',
@@ -360,6 +427,22 @@ function parseSuperUser(name: string, secret: string) {
   if (name === '' && secret === '') return undefined;
   if (name !== '' && secret !== '') return { name, password: secret };
   throw invalidConfig('super-user and HIGHWATER_SUPER_USER_PASSWORD must be set together');
+}
+
+function parseOidc(text: (name: SettingName) => string) {
+  const required = {
+    issuer: text('oidc-issuer'),
+    audience: text('oidc-audience'),
+    jwksUrl: text('oidc-jwks-url'),
+  };
+  if (Object.values(required).every((value) => value === '')) return undefined;
+  if (Object.values(required).includes(''))
+    throw invalidConfig('oidc-issuer, oidc-audience and oidc-jwks-url must be set together');
+  return {
+    ...required,
+    algorithms: text('oidc-algorithms').split(','),
+    principalClaim: text('oidc-principal-claim'),
+  };
 }
 
 function parseQuorum(text: string): readonly QuorumVoter[] {

@@ -8,6 +8,10 @@ export const scramMechanisms = {
 
 export type ScramMechanism = keyof typeof scramMechanisms;
 
+export const saslMechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+
+export type SaslMechanism = (typeof saslMechanisms)[number];
+
 /** Kafka's range. The maximum limits what checking one password can cost a broker. */
 export const scramIterations = { min: 4_096, max: 16_384 } as const;
 const maxSaltBytes = 256;

@@ -124,10 +124,10 @@ export class CallAcceptor {
     signal: AbortSignal,
     deadlineMs: number,
   ): RpcCallContext {
-    const { headers, remote, certificateSubject } = call;
+    const { headers, remote, connectionClosed, certificateSubject } = call;
     const soon = (callback: () => void): void =>
       this.#options.clock.soon(() => transport.schedule(callback));
-    return { headers, remote, certificateSubject, signal, deadlineMs, soon };
+    return { headers, remote, connectionClosed, certificateSubject, signal, deadlineMs, soon };
   }
 
   #unaryDeadlineMs(call: IncomingCall): number {

@@ -102,6 +102,8 @@ export interface RpcCallContext {
   readonly headers: RpcHeaders;
   /** The client's address and port. Identifies the connection; never use it for authorization. */
   readonly remote: string;
+  /** The same signal for all calls on a connection. Absent on the simulated network. */
+  readonly connectionClosed?: AbortSignal | undefined;
   /** Subject of a verified client certificate, if any. */
   readonly certificateSubject: string | undefined;
   /** Aborts when the client disconnects or cancels, or when the deadline passes. */

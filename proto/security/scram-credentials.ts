@@ -15,16 +15,27 @@ interface ScramParameters {
   readonly salt: Buffer;
 }
 
-/** Hashes a password for every mechanism, on the thread pool. Like Kafka, it does not apply SASLprep. */
+export const scramDefaults = { iterations: 2 * scramIterations.min, saltBytes: 24 } as const;
+
+/** Hashes a password for every mechanism, with new salts. */
 export function credentialsForPassword(password: string): Promise<UserCredential[]> {
-  const iterations = 2 * scramIterations.min;
-  const derive = async (mechanism: ScramMechanism): Promise<UserCredential> => {
-    const { hash, keyBytes } = scramMechanisms[mechanism];
-    const salt = randomBytes(24);
-    const saltedPassword = await promisify(pbkdf2)(password, salt, iterations, keyBytes, hash);
-    return credentialForSaltedPassword({ mechanism, iterations, salt }, saltedPassword);
-  };
+  const { iterations, saltBytes } = scramDefaults;
+  const derive = (mechanism: ScramMechanism) =>
+    deriveCredential({ mechanism, iterations, salt: randomBytes(saltBytes) }, password);
   return Promise.all(Object.keys(scramMechanisms).filter(isScramMechanism).map(derive));
+}
+
+/** Hashes a password on the thread pool. Like Kafka, it does not apply SASLprep. */
+export async function deriveCredential(
+  parameters: ScramParameters,
+  password: string,
+): Promise<UserCredential> {
+  const { mechanism, salt, iterations } = parameters;
+  const { hash, keyBytes } = scramMechanisms[mechanism];
+  return credentialForSaltedPassword(
+    parameters,
+    await promisify(pbkdf2)(password, salt, iterations, keyBytes, hash),
+  );
 }
 
 /** The salted password is enough to sign in, so only keys derived from it are kept. */

@@ -7,6 +7,7 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   messages: async () => (await import('./targets/messages.ts')).messagesTarget,
   'metadata-records': async () => (await import('./targets/messages.ts')).metadataRecordsTarget,
   'kafka-request': async () => (await import('./targets/kafka-request.ts')).kafkaRequestTarget,
+  'sasl-messages': async () => (await import('./targets/sasl-messages.ts')).saslMessagesTarget,
   'raft-message': async () => (await import('./targets/raft.ts')).raftMessageTarget,
   'raft-rows': async () => (await import('./targets/raft.ts')).raftRowsTarget,
   'link-frames': async () => (await import('./targets/peer-link.ts')).linkFramesTarget,

@@ -3,10 +3,12 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Admission } from '../admission.ts';
 import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
+  bareResultBytes,
   type ClientStream,
   type Failure,
   failureToError,
   type RequestContext,
+  responseDeadline,
   type StreamSession,
 } from '../request.ts';
 import { DelayedFetch, type FetchLimits } from './delayed-fetch.ts';
@@ -33,6 +35,9 @@ export interface FetchRequest extends FetchLimits {
 /** What fails when the client is not authorized to read one of the topics. */
 type DenialPolicy = 'fail-request' | 'fail-partition';
 
+/** A fetch that is over its quota returns empty after this long, well before clients time out. */
+const maxQuotaWaitMs = 5_000;
+
 /**
  * The read path. Both kinds of fetch run a `PartitionReader` per partition on a `ReadScheduler`.
  */
@@ -46,15 +51,42 @@ export class FetchApi {
   /** Long-polls for records. Resolves to one result per requested partition, in request order. */
   async fetch(context: RequestContext, request: FetchRequest): Promise<PartitionData[]> {
     const { admission, clock } = this.#options;
+    const { principal } = context;
+    const quota = admission.quotas.fetch;
+    const isDelayed = quota.delayMs(principal) > 0;
+    const isWithinQuota =
+      !isDelayed ||
+      (await quota.wait(
+        context,
+        bareResultBytes * request.partitions.length,
+        Math.min(clock.now() + maxQuotaWaitMs, responseDeadline(context, clock)),
+      ));
     const entries = request.partitions.map((read) =>
       this.#openReader(context, read, request.level, request.onDenied),
     );
-    const results = await new DelayedFetch(entries, request, context, admission.unsentReads).run(
-      clock,
-    );
+    if (!isWithinQuota)
+      return entries.map((entry) =>
+        entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
+      );
+    const rate = quota.bytesPerSecond(principal);
+    // A response holds at most a second's worth, so that records flow evenly.
+    const fetchLimits = Number.isFinite(rate)
+      ? {
+          ...request,
+          maxBytes: Math.min(request.maxBytes, rate),
+          maxWaitMs: isDelayed ? 0 : request.maxWaitMs,
+        }
+      : request;
+    const results = await new DelayedFetch(
+      entries,
+      fetchLimits,
+      context,
+      admission.unsentReads,
+    ).run(clock);
     results.forEach(({ topicId, batchBytes, nextOffset }, index) => {
       const read = request.partitions[index];
       if (read === undefined || batchBytes === 0) return;
+      quota.charge(principal, batchBytes);
       // The right to read may have been revoked during the wait.
       const denial = admission.topicDenial(context, 'read', read);
       if (denial === undefined)

@@ -8,9 +8,11 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import type { Principal } from '../../security/authenticator.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { Admission } from '../admission.ts';
 import type { PartitionRef } from '../hosted-partitions.ts';
+import { Throttle } from '../quotas.ts';
 import {
   bareResultBytes,
   type ClientStream,
@@ -58,6 +60,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   readonly #options: FetchSessionOptions;
   readonly #scheduler: ReadScheduler;
   readonly #scheduleSend: () => void;
+  readonly #principal: Principal;
+  readonly #throttle: Throttle;
   readonly #readers = new Map<string, PartitionReader>();
   /** Readers whose consumer already knows that it has reached the high watermark. */
   readonly #reportedCaughtUp = new Set<PartitionReader>();
@@ -73,7 +77,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   #maxMessageBytes: number = limits.maxClientMessageBytes;
   #canSend = true;
   /** Set while a memory limit blocks reading, until one of this session's messages is sent. */
-  #isThrottled = false;
+  #isOutOfMemory = false;
   /** Set when no more credit or partitions will arrive. */
   #isEnding = false;
   #isClosed = false;
@@ -89,6 +93,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#partitionCount = sessionPartitions.open(context.connection);
     this.#unsent = unsentReads.open(context.connection);
     this.#scheduleSend = oncePerTick(context, () => this.#sendAvailable());
+    this.#principal = context.principal;
+    this.#throttle = options.admission.quotas.fetch.createThrottle(this.#scheduleSend);
     this.#scheduler = new ReadScheduler(
       unsentReads,
       unsentReads.open(context.connection),
@@ -130,6 +136,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
 
   onClose(): void {
     this.#isClosed = true;
+    this.#throttle.close();
     this.#scheduler.close();
     this.#readers.clear();
     this.#reportedCaughtUp.clear();
@@ -170,11 +177,16 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
 
   #sendAvailable(): void {
     while (!this.#isClosed && this.#canSend) {
-      this.#isThrottled =
+      this.#isOutOfMemory =
         !mayRead(this.#options.admission.unsentReads, this.#unsent) ||
         this.#overheadBytes > limits.maxRpcStreamBufferBytes;
-      if (this.#isThrottled) return;
-      const targetBytes = Math.min(limits.targetRpcMessageBytes, this.#maxMessageBytes);
+      if (this.#isOutOfMemory) return;
+      if (this.#notices.length === 0 && !this.#throttle.tryPass(this.#principal)) return;
+      const targetBytes = Math.min(
+        limits.targetRpcMessageBytes,
+        this.#maxMessageBytes,
+        this.#options.admission.quotas.fetch.bytesPerSecond(this.#principal),
+      );
       const message =
         this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);
       this.#countPartitions();
@@ -230,6 +242,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
         this.#addResult(message, reader, reader.emptyResult(true));
       }
     }
+    this.#options.admission.quotas.fetch.charge(this.#principal, batchBytes);
     return message;
   }
 
@@ -247,7 +260,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
       for (const read of reads) read.release();
       this.#overheadBytes -= overheadBytes;
       this.#unsent.release(diskBytes);
-      if (this.#isThrottled) this.#scheduleSend();
+      if (this.#isOutOfMemory) this.#scheduleSend();
     });
   }
 }

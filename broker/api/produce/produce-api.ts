@@ -40,6 +40,7 @@ import {
   type Failure,
   failureToError,
   type RequestContext,
+  responseDeadline,
   type StreamSession,
 } from '../request.ts';
 import {
@@ -57,7 +58,12 @@ import type {
   ProduceResponse,
   WriteResult,
 } from './produce-request.ts';
-import { estimateRequestBytes, type ProduceCallback, ProduceSession } from './produce-session.ts';
+import {
+  estimateRequestBytes,
+  type ProduceCallback,
+  ProduceSession,
+  requestBytes,
+} from './produce-session.ts';
 import { ResumingProducers } from './resuming-producers.ts';
 import { ValidationQueue } from './validation-queue.ts';
 
@@ -135,6 +141,11 @@ export class ProduceApi {
   }
 
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
+    if (
+      request.hasPassedThrottle !== true &&
+      this.#options.admission.quotas.produce.delayMs(context.principal) > 0
+    )
+      return this.#produceAfterDelay(context, request);
     const writer = this.#createWriter(context);
     return new Promise((resolve) => this.#produce(writer, request, resolve));
   }
@@ -145,7 +156,7 @@ export class ProduceApi {
     stream: ClientStream<ProduceResponse>,
   ): StreamSession<ProduceRequest> {
     const writer = this.#createWriter(context);
-    return new ProduceSession(stream, writer.pending, (request, respond) =>
+    return new ProduceSession(stream, writer, this.#options.admission.quotas, (request, respond) =>
       this.#produce(writer, request, respond),
     );
   }
@@ -182,6 +193,25 @@ export class ProduceApi {
     return { producerId: await this.#producerIds.next(), producerEpoch: producerEpoch(0) };
   }
 
+  async #produceAfterDelay(
+    context: RequestContext,
+    request: ProduceRequest,
+  ): Promise<ProduceResponse> {
+    const { admission, clock } = this.#options;
+    if (
+      await admission.quotas.produce.wait(
+        context,
+        estimateRequestBytes(request),
+        responseDeadline(context, clock),
+      )
+    )
+      return this.produce(context, { ...request, hasPassedThrottle: true });
+    throw new HighwaterError(
+      'OVERLOADED',
+      `principal "${context.principal.name}" is over its produce quota, and the request cannot wait any longer; retry later`,
+    );
+  }
+
   #createWriter(context: RequestContext): Writer {
     return {
       principal: context.principal,
@@ -193,6 +223,7 @@ export class ProduceApi {
   #produce(writer: Writer, request: ProduceRequest, respond: ProduceCallback): void {
     const { requestId, acks, partitions } = request;
     if (partitions.length === 0) return respond({ requestId, partitions: [] });
+    this.#options.admission.quotas.produce.charge(writer.principal, requestBytes(request, 0));
     const complete = this.#collectResults(writer, requestId, partitions.length, respond);
     const plan: AppendPlan = {
       writer,

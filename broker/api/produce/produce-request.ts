@@ -17,6 +17,8 @@ export interface ProduceRequest {
    * is then written twice, so this is only for clients that cannot start a new epoch instead.
    */
   readonly resumesProducers?: boolean;
+  /** Set by a listener that waits for the quota with a `Throttle`, to keep its requests in order. */
+  readonly hasPassedThrottle?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
   /** The buffer that all encoded batches of this request are views of, for memory accounting. */

@@ -1,4 +1,6 @@
+import type { Principal } from '../../security/authenticator.ts';
 import type { PendingWrites } from '../admission.ts';
+import { Quotas, Throttle } from '../quotas.ts';
 import type { ClientStream, StreamSession } from '../request.ts';
 import type { ProduceRequest, ProduceResponse } from './produce-request.ts';
 
@@ -12,8 +14,8 @@ const objectBytes = 128;
 
 /**
  * Flow control for a stream of produce requests. The stream is paused while it has too many
- * unacknowledged bytes, while the node has too many pending batches, or while the client is not
- * reading responses.
+ * unacknowledged bytes, while the node has too many pending batches, or while the client is over its
+ * quota or not reading responses.
  *
  * The stream ends cleanly only after every accepted request has completed, and accepts none after
  * that. A producer can therefore treat requests without a response as not written.
@@ -23,6 +25,8 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
   #stream: ClientStream<ProduceResponse> | undefined;
   readonly #pendingWrites: PendingWrites;
   readonly #produce: Produce;
+  readonly #principal: Principal;
+  readonly #throttle: Throttle;
   #pendingBytes = 0;
   #pendingRequests = 0;
   #canSend = true;
@@ -31,12 +35,17 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
 
   constructor(
     stream: ClientStream<ProduceResponse>,
-    pendingWrites: PendingWrites,
+    { principal, pending }: { readonly principal: Principal; readonly pending: PendingWrites },
+    quotas: Quotas,
     produce: Produce,
   ) {
     this.#stream = stream;
-    this.#pendingWrites = pendingWrites;
+    this.#pendingWrites = pending;
     this.#produce = produce;
+    this.#principal = principal;
+    this.#throttle = quotas.produce.createThrottle(() => this.#awaitNextRequest());
+    // Otherwise each new stream would get one request past the quota.
+    this.#awaitNextRequest();
   }
 
   onRequest(request: ProduceRequest): void {
@@ -53,7 +62,7 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
         this.#canSend = this.#stream?.send(response) ?? true;
       this.#updateFlow();
     });
-    this.#updateFlow();
+    this.#awaitNextRequest();
   }
 
   onDrain(): void {
@@ -71,6 +80,7 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
   }
 
   onClose(): void {
+    this.#throttle.close();
     this.#stream?.end();
     this.#stream = undefined;
   }
@@ -79,11 +89,17 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
     return this.#isEnding && this.#pendingRequests === 0;
   }
 
+  #awaitNextRequest(): void {
+    if (this.#stream !== undefined) this.#throttle.tryPass(this.#principal);
+    this.#updateFlow();
+  }
+
   #updateFlow(): void {
     if (this.#stream === undefined) return;
     if (this.#hasEnded) return this.#stream.end();
     const isFull = this.#pendingBytes > (this.#isPaused ? maxPendingBytes / 2 : maxPendingBytes);
-    const shouldPause = !this.#canSend || isFull || this.#pendingWrites.shouldPause;
+    const shouldPause =
+      !this.#canSend || isFull || this.#pendingWrites.shouldPause || this.#throttle.isWaiting;
     if (shouldPause === this.#isPaused) return;
     this.#isPaused = shouldPause;
     if (shouldPause) this.#stream.pause();
@@ -92,12 +108,20 @@ export class ProduceSession implements StreamSession<ProduceRequest> {
 }
 
 /** The memory that a decoded request retains. */
-export function estimateRequestBytes({ partitions, payload }: ProduceRequest): number {
-  let bytes = payload.length + objectBytes * (1 + partitions.length);
+export function estimateRequestBytes(request: ProduceRequest): number {
+  return requestBytes(request, objectBytes);
+}
+
+/** The size of a request's records, plus `bytesPerObject` for each decoded object. */
+export function requestBytes(
+  { partitions, payload }: ProduceRequest,
+  bytesPerObject: number,
+): number {
+  let bytes = payload.length + bytesPerObject * (1 + partitions.length);
   for (const { data } of partitions) {
     if (!('records' in data)) continue;
     for (const { key, value, headers } of data.records) {
-      bytes += objectBytes * (1 + headers.length) + (key?.length ?? 0) + (value?.length ?? 0);
+      bytes += bytesPerObject * (1 + headers.length) + (key?.length ?? 0) + (value?.length ?? 0);
       for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
     }
   }

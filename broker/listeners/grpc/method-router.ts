@@ -81,8 +81,15 @@ export class MethodRouter {
 
   /** Throws if the client meant to reach another cluster or node at this address. */
   #accept(call: RpcCallContext): IncomingRequest {
-    const { headers, remote, deadlineMs, signal, soon } = call;
+    const { headers, remote, connectionClosed, deadlineMs, signal, soon } = call;
     checkCallTarget(headers, this.#identity.clusterId, this.#identity.nodeId);
-    return { credentials: call, connection: remote, timeoutMs: deadlineMs, signal, soon };
+    return {
+      credentials: call,
+      connection: remote,
+      connectionClosed,
+      timeoutMs: deadlineMs,
+      signal,
+      soon,
+    };
   }
 }

@@ -13,6 +13,8 @@ import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { SeriesFilter } from '../../observability/metrics/registry.ts';
 import { AccessControl } from '../../security/access-control.ts';
 import { type Credentials, type Principal, permissionsKey } from '../../security/authenticator.ts';
+import { usesHttps } from '../../security/certificates.ts';
+import { authenticationPolicy } from '../../security/login/policy.ts';
 import { verifiedSubject } from './http-server.ts';
 
 export type ConsoleAccess =
@@ -39,7 +41,7 @@ export function checkConsoleRequest(
   config: NodeConfig,
   access: AccessControl,
   request: IncomingMessage,
-): Principal {
+): Promise<Principal> {
   const { headers } = request;
   const availability = consoleAccess(config);
   if (availability.kind === 'off')
@@ -53,8 +55,8 @@ export function checkConsoleRequest(
       'the web console needs a client certificate, because tls-client-auth is required; set super-user or tokens-file to sign in instead',
     );
   // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
-  // a token can be forwarded.
-  return admit(access, request);
+  // a token or password can be forwarded.
+  return admit(config, access, request);
 }
 
 /**
@@ -99,12 +101,12 @@ const resourceLabels = [
 export function metricsAccessCheck(
   config: NodeConfig,
   access: AccessControl,
-): (request: IncomingMessage) => MetricsView {
+): (request: IncomingMessage) => Promise<MetricsView> {
   // On other addresses, scrapers use host names that the node does not know.
   const checksHost = isLoopback(config.httpListen.host) && !config.requiresAuthentication;
-  return (request) => {
+  return async (request) => {
     if (checksHost) requireLoopbackHost(request.headers.host);
-    const principal = admit(access, request, verifiedSubject(request));
+    const principal = await admit(config, access, request, verifiedSubject(request));
     const seesNames = !lacksRequiredCertificate(config, request);
     return {
       key: seesNames ? `${principal.host} ${permissionsKey(principal)}` : '',
@@ -123,16 +125,21 @@ export function metricsAccessCheck(
 }
 
 /** Throws UNAUTHENTICATED or PERMISSION_DENIED unless the client may describe the cluster. */
-function admit(
+async function admit(
+  config: NodeConfig,
   access: AccessControl,
   { headers, socket }: IncomingMessage,
   certificateSubject?: string,
-): Principal {
+): Promise<Principal> {
   const connection = formatHostPort({
     host: socket.remoteAddress ?? '',
     port: socket.remotePort ?? 0,
   });
-  const principal = access.authenticate(httpCredentials(headers, certificateSubject), connection);
+  const principal = await access.signIn(
+    httpCredentials(headers, certificateSubject),
+    connection,
+    authenticationPolicy(config, usesHttps(config)),
+  );
   if (access.authorizer.allows(principal, 'describe', { kind: 'cluster' })) return principal;
   const { code, message, facts } = access.authorizer.deny(principal, 'describe', {
     kind: 'cluster',

@@ -16,7 +16,6 @@ import {
 import { RequestFields } from '../../observability/console/request-fields.ts';
 import { AccessControl } from '../../security/access-control.ts';
 import type { Principal } from '../../security/authenticator.ts';
-import { parseBearerToken } from '../../security/token-authenticator.ts';
 import {
   checkConsoleRequest,
   consoleAccess,
@@ -71,13 +70,16 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
   const apiRoute = (path: string, handler: ApiHandler): void =>
     server.route(path, async (request, response) => {
       try {
-        await handler(request, response, checkConsoleRequest(config, access, request));
+        const principal = await checkConsoleRequest(config, access, request);
+        // Handlers clean up when the connection closes, which it may have done during the login.
+        if (request.socket.destroyed)
+          throw new HighwaterError('CANCELLED', 'the browser has disconnected');
+        await handler(request, response, principal);
       } catch (caught) {
         sendJsonError(response, caught);
       }
     });
-  const clientFor = ({ headers }: IncomingMessage) =>
-    clients.get(parseBearerToken(headers.authorization));
+  const clientFor = ({ headers }: IncomingMessage) => clients.get(headers.authorization);
   const readRecords = createRecordPageReader(clock);
   const readGroupsJson = createGroupsReader(clock);
   const handlerFor = operationHandlers(clock, clientFor);

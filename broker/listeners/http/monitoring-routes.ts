@@ -34,13 +34,13 @@ export function serveMetrics(
   server: HttpServer,
   registry: MetricsRegistry,
   clock: Clock,
-  checkAccess: (request: IncomingMessage) => MetricsView,
+  checkAccess: (request: IncomingMessage) => MetricsView | Promise<MetricsView>,
 ): void {
   const scrape = coalesceScrapes(registry, clock);
   server.route('/metrics', async (request, response) => {
     let view: MetricsView;
     try {
-      view = checkAccess(request);
+      view = await checkAccess(request);
     } catch (caught) {
       const error = HighwaterError.from(caught);
       return sendText(response, toHttpStatus(error), `${error.message}\n`);

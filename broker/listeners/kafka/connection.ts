@@ -18,9 +18,10 @@ import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/ha
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
-import type { Credentials } from '../../security/authenticator.ts';
+import { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
 import type { KafkaPeer } from './router.ts';
+import { SaslSession } from './sasl-session.ts';
 
 interface ConnectionOptions extends DispatcherOptions, PortResources {
   readonly serial: number;
@@ -43,6 +44,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly host: string;
   readonly serial: number;
   readonly openedAtMs: number;
+  readonly sasl: SaslSession;
   readonly #socket: ByteSocket;
   readonly #options: ConnectionOptions;
   readonly #dispatcher: Dispatcher;
@@ -62,7 +64,8 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #state: 'open' | 'ending' | 'disconnected' | 'closed' = 'open';
   /** The next complete request. */
   #waiting: { readonly frame: Buffer; readonly isPipelined: boolean } | undefined;
-  #credentials: Credentials | undefined;
+  /** Holds back produce requests while the client is over its quota. */
+  readonly #throttle: Throttle;
   #inFlightBytes = 0;
   #isScheduled = false;
   #isAdvancing = false;
@@ -70,7 +73,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #progressAtMs: number;
 
   constructor(socket: ByteSocket, options: ConnectionOptions) {
-    const { remote, certificateSubject } = socket;
+    const { remote } = socket;
     const { clock, requestBudget, responseBudget, schedule } = options;
     this.#socket = socket;
     this.#options = options;
@@ -92,23 +95,17 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#receivedMemory = requestBudget.open(remote, evict);
     this.#inFlightMemory = requestBudget.open(remote, evict);
     this.#responseMemory = responseBudget.open(remote, evict);
-    this.logIn({ headers: {}, certificateSubject });
+    this.sasl = new SaslSession(options, socket, this.closed);
+    this.#throttle = options.admission.quotas.produce.createThrottle(() => {
+      this.#progressAtMs = clock.now();
+      this.#advance();
+    });
     this.#timer = new DeadlineTimer(clock, () => this.#checkTimeout());
     this.#checkTimeout();
   }
 
   get closed(): AbortSignal {
     return this.#abort.signal;
-  }
-
-  get credentials(): Credentials | undefined {
-    return this.#credentials;
-  }
-
-  logIn(credentials: Credentials): boolean {
-    const isAccepted = this.#options.admission.accepts(credentials, this.#socket.remote);
-    this.#credentials = isAccepted ? credentials : undefined;
-    return isAccepted;
   }
 
   onBytes(chunk: Buffer): void {
@@ -154,6 +151,15 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     );
   }
 
+  get #isWithinQuota(): boolean {
+    const { principal } = this.sasl;
+    return (
+      this.#waiting?.isPipelined !== true ||
+      principal === undefined ||
+      this.#throttle.tryPass(principal)
+    );
+  }
+
   /** Whether the next request and all those in flight are pipelined. */
   get #isPipelining(): boolean {
     return this.#waiting?.isPipelined === true && this.#inFlight.at(0)?.isPipelined !== false;
@@ -164,7 +170,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     if (this.#isAdvancing) return;
     this.#isAdvancing = true;
     this.#readFrame();
-    while (!this.#isScheduled && this.#canStart) {
+    while (!this.#isScheduled && this.#canStart && this.#isWithinQuota) {
       this.#isScheduled = true;
       this.#options.schedule(this.#onScheduled);
       this.#readFrame();
@@ -180,10 +186,11 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
 
   #readFrame(): void {
     if (this.#waiting !== undefined) return;
-    const isAuthenticated = this.#credentials !== undefined;
     try {
       const frame = this.#frames.next(
-        isAuthenticated ? limits.maxRpcMessageBytes : limits.maxKafkaUnauthenticatedBytes,
+        this.sasl.hasAuthenticated
+          ? limits.maxRpcMessageBytes
+          : limits.maxKafkaUnauthenticatedBytes,
       );
       this.#waiting = frame && { frame, isPipelined: this.#dispatcher.isPipelined(frame) };
     } catch (thrown) {
@@ -243,9 +250,10 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   }
 
   #timeoutAtMs(): number {
-    if (this.#credentials === undefined) return this.openedAtMs + limits.maxKafkaAuthenticationMs;
+    if (!this.sasl.hasAuthenticated) return this.openedAtMs + limits.maxKafkaAuthenticationMs;
     // The client is waiting for the broker, and requests have their own deadlines.
-    if (this.#inFlight.length > 0) return this.#options.clock.now() + limits.maxKafkaTransferMs;
+    if (this.#inFlight.length > 0 || this.#throttle.isWaiting)
+      return this.#options.clock.now() + limits.maxKafkaTransferMs;
     return (
       this.#progressAtMs +
       (this.#isIdle ? limits.maxRpcConnectionIdleMs : limits.maxKafkaTransferMs)
@@ -255,7 +263,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #checkTimeout(): void {
     const atMs = this.#timeoutAtMs();
     if (this.#options.clock.now() < atMs) this.#timer.arm(atMs);
-    else if (this.#credentials === undefined)
+    else if (!this.sasl.hasAuthenticated)
       this.#close(
         new HighwaterError(
           'UNAUTHENTICATED',
@@ -288,6 +296,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#inFlightMemory.close();
     this.#responseMemory.close();
     this.#timer.cancel();
+    this.#throttle.close();
     this.#socket.close();
     this.#abort.abort(new HighwaterError('CONNECTION_LOST', 'the connection was closed'));
     this.#options.onClosed(error);

@@ -15,18 +15,16 @@ import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import type { Admission, IncomingRequest } from '../../api/admission.ts';
+import type { IncomingRequest } from '../../api/admission.ts';
 import type { RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
+import type { SaslOptions } from './sasl-session.ts';
 
-export interface DispatcherOptions {
+export interface DispatcherOptions extends SaslOptions {
   readonly router: KafkaRouter;
-  readonly admission: Admission;
-  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -65,11 +63,15 @@ export class Dispatcher {
   }
 
   isPipelined(frame: Buffer): boolean {
+    if (this.#peer.sasl.expectsBareFrame) return false;
     const apiKey = new MessageReader(frame).int16();
     return this.#options.router.find(apiKey)?.handler.isPipelined === true;
   }
 
   dispatch(frame: Buffer): DispatchedRequest {
+    const { sasl } = this.#peer;
+    if (sasl.expectsBareFrame)
+      return { decodedBytes: 0, response: sasl.respond(frame).then(bareFrame) };
     const reader = new MessageReader(frame);
     const header = readRequestHeader(reader);
     const { apiKey, version, correlationId } = header;
@@ -134,14 +136,14 @@ export class Dispatcher {
     const { admission, clock } = this.#options;
     const { connection, soon } = this.#origin;
     const peer = this.#peer;
-    const { credentials } = peer;
+    const { credentials, hasAuthenticated } = peer.sasl;
     const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
     const start = (context: RequestContext): Promise<Response> =>
       run({ ...context, peer, version: header.version, clientId: header.clientId ?? '' });
     if (credentials !== undefined)
       return admission.serve(
         `Kafka/${api.name}`,
-        { credentials, connection, timeoutMs, signal, soon },
+        { credentials, connection, connectionClosed: peer.closed, timeoutMs, signal, soon },
         start,
       );
     if (handler.isPublic)
@@ -154,7 +156,9 @@ export class Dispatcher {
       });
     throw new HighwaterError(
       'UNAUTHENTICATED',
-      `${api.name} requires authentication; use a client certificate that is listed in the tokens file`,
+      hasAuthenticated
+        ? 'the SASL session has expired, and the client did not authenticate again'
+        : `${api.name} requires authentication; use SASL, or a client certificate that is listed in the tokens file`,
     );
   }
 
@@ -168,6 +172,12 @@ export class Dispatcher {
       context,
     );
   }
+}
+
+function bareFrame(message: Buffer): Uint8Array[] {
+  const frame = Buffer.concat([Buffer.alloc(4), message]);
+  frame.writeInt32BE(message.length);
+  return [frame];
 }
 
 /** A separate function, so that the closure cannot retain the request. */

@@ -45,6 +45,8 @@ const ackLevels = new Map<number, Acks>([
 ]);
 /** Kafka applies the timeout only to acks=-1, so other clients may send any value. */
 const leaderAckTimeoutMs = 30_000;
+/** A paused client does not notice that its quota was raised. */
+const maxThrottleTimeMs = 30_000;
 /** From this version on, a write adds its partition to the transaction (KIP-890). */
 const firstTv2Version = 12;
 
@@ -118,11 +120,17 @@ function produce(
     acks,
     usesTopicAcks: acks === 'leader',
     resumesProducers: true,
+    hasPassedThrottle: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
     partitions,
     payload: spanOfBatches(partitions),
   });
-  return acks === 'none' ? closeOnFailure(pending, peer) : respond(pending, outline, api.routing);
+  if (acks === 'none') return closeOnFailure(pending, peer);
+  // The client pauses for this long, so that its next requests do not time out in the socket.
+  const throttleTimeMs = Math.floor(
+    Math.min(api.admission.quotas.produce.delayMs(context.principal), maxThrottleTimeMs),
+  );
+  return respond(pending, outline, api.routing, throttleTimeMs);
 }
 
 /** The part of the request frame from its first batch to its last. */
@@ -150,6 +158,7 @@ async function respond(
   pending: Promise<ProduceResponse>,
   outline: readonly TopicOutline[],
   routing: RoutingApi,
+  throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
   const hints = new LeaderHints(routing);
@@ -160,7 +169,7 @@ async function respond(
       partitionResponse(nextResult(), topicId !== zeroUuid, hints),
     ),
   }));
-  return { responses, nodeEndpoints: hints.endpoints() };
+  return { responses, throttleTimeMs, nodeEndpoints: hints.endpoints() };
 }
 
 function partitionResponse(

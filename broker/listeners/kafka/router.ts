@@ -3,7 +3,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schem
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { RequestContext } from '../../api/request.ts';
-import type { Credentials } from '../../security/authenticator.ts';
+import { SaslSession } from './sasl-session.ts';
 
 /** A client's connection. To keep state per connection, use this object as a `WeakMap` key. */
 export interface KafkaPeer {
@@ -15,10 +15,7 @@ export interface KafkaPeer {
   readonly openedAtMs: number;
   /** Aborts when the connection closes. */
   readonly closed: AbortSignal;
-  /** Checked again for every request, so that revocation applies. Undefined if unauthenticated. */
-  readonly credentials: Credentials | undefined;
-  /** Replaces the connection's identity. Returns false, leaving it unauthenticated, on failure. */
-  logIn(credentials: Credentials): boolean;
+  readonly sasl: SaslSession;
   /** Starts no more requests, and closes the connection once those in flight have responded. */
   end(): void;
   /** Closes the connection, drops its unsent responses and logs `reason`. */

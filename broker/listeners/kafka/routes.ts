@@ -16,12 +16,14 @@ import { registerLogOffsets } from './log-offsets.ts';
 import { registerMetadata } from './metadata.ts';
 import { registerProduce } from './produce.ts';
 import { KafkaRouter, type Route } from './router.ts';
+import { registerSasl } from './sasl.ts';
 import { registerTransactionAdmin } from './transaction-admin.ts';
 import { registerTransactions } from './transactions.ts';
 
 /** Each function registers the handlers of one family of APIs. */
 const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerApiVersions,
+  registerSasl,
   registerTopicAdmin,
   registerConfigAdmin,
   registerReplicaAdmin,

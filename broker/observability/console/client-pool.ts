@@ -1,5 +1,5 @@
 /**
- * The web console's connections to its own cluster. Each token gets a separate client, so that the
+ * The web console's connections to its own cluster. Each user gets a separate client, so that the
  * brokers enforce that user's permissions. Clients are opened on demand and closed when idle.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -11,7 +11,10 @@ export interface ClientPoolOptions<Client> {
   readonly clock: Clock;
   /** Undefined if TLS is off. */
   readonly certificates: NodeCertificates | undefined;
-  connect(token: string | undefined, certificates: Certificates | undefined): Promise<Client>;
+  connect(
+    authorization: string | undefined,
+    certificates: Certificates | undefined,
+  ): Promise<Client>;
 }
 
 interface Entry<Client> {
@@ -33,11 +36,11 @@ export class ClientPool<Client extends ConsoleClient = ConsoleClient> {
     this.#options = options;
   }
 
-  /** Returns a connected client that authenticates with `token`. */
-  async get(token: string | undefined): Promise<Client> {
+  /** Returns a connected client that signs in with the credentials in an `authorization` header. */
+  async get(authorization: string | undefined): Promise<Client> {
     // Requests still arrive during shutdown, and a leaked client would keep the process alive.
     if (this.#isClosed) throw new HighwaterError('CLOSED', 'this node is shutting down');
-    const key = token ?? '';
+    const key = authorization ?? '';
     const certificates = this.#options.certificates?.current;
     if (this.#entries.get(key)?.certificates !== certificates) void this.#evict(key);
     let entry = this.#entries.get(key);
@@ -45,9 +48,9 @@ export class ClientPool<Client extends ConsoleClient = ConsoleClient> {
       if (this.#entries.size >= maxClients)
         throw new HighwaterError(
           'OVERLOADED',
-          `the web console supports at most ${maxClients} different tokens at a time`,
+          `the web console supports at most ${maxClients} different users at a time`,
         );
-      const client = this.#options.connect(token, certificates);
+      const client = this.#options.connect(authorization, certificates);
       entry = { client, certificates, idleTimer: this.#startIdleTimer(key) };
       this.#entries.set(key, entry);
     } else {

@@ -24,7 +24,7 @@ export interface ConsoleBackendOptions {
   readonly address: string;
   connect(
     brokers: readonly string[],
-    token?: string,
+    authorization?: string,
     certificates?: Certificates,
   ): Promise<ConsoleClient>;
 }
@@ -78,7 +78,8 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
   const clients = new ClientPool({
     clock,
     certificates,
-    connect: (token, current) => options.connect(bootstrapBrokers(node), token, current),
+    connect: (authorization, current) =>
+      options.connect(bootstrapBrokers(node), authorization, current),
   });
   return {
     feed,

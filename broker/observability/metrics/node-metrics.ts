@@ -43,6 +43,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addTopicMetrics(registry, node);
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);
+  addQuotaCounters(registry, node);
   addTransactionMetrics(registry, node);
   addLockMetrics(registry, node);
   addProcessMetrics(registry);
@@ -61,6 +62,19 @@ function addAuditCounters(registry: MetricsRegistry, node: NodeView): void {
     'highwater_audit_events_dropped_total',
     'Audit events that were not logged because of the rate limit, by kind.',
     samples('dropped'),
+  );
+}
+
+function addQuotaCounters(registry: MetricsRegistry, { traffic: { quotas } }: NodeView): void {
+  registry.counter(
+    'highwater_quota_delay_seconds_total',
+    'Time that requests and streams have waited for a rate quota, by kind.',
+    () => Object.entries(quotas.delayedMs).map(([kind, ms]) => [{ kind }, ms / 1_000] as const),
+  );
+  registry.counter(
+    'highwater_quota_connection_refusals_total',
+    'Logins and calls that were refused because of a connection quota.',
+    () => quotas.refusals,
   );
 }
 

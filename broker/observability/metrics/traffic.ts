@@ -24,6 +24,7 @@ export const noTraffic: Readonly<TopicTraffic> = {
 
 export class TrafficStats {
   readonly locks = { grants: 0, expirations: 0, refusedWrites: 0 };
+  readonly quotas = { delayedMs: { produce: 0, fetch: 0 }, refusals: 0 };
   producedBytes = 0;
   producedRecords = 0;
   /** Bytes sent to consumers. Excludes replication. */

@@ -1,9 +1,9 @@
 /** `highwater profile set|use|list|delete`. */
 import { resolve } from 'node:path';
-import { type Command, exitCodes, UsageError } from '../command.ts';
+import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { parseBrokers, readPem } from '../connection.ts';
 import { loadProfiles, profileVariables, requireProfile, saveProfiles } from '../profiles.ts';
-import { confirmDeletion, readLine, yesOption } from '../stdin.ts';
+import { confirmDeletion, readLine, readSecret, yesOption } from '../stdin.ts';
 
 export const profileSetCommand: Command = {
   positionals: ['<name>'],
@@ -18,6 +18,12 @@ export const profileSetCommand: Command = {
       name: 'token',
       value: 'TOKEN',
       description: 'Bearer token, or - to read it from standard input.',
+    },
+    { name: 'user', value: 'NAME', description: 'User to sign in as.' },
+    {
+      name: 'password',
+      value: '-',
+      description: "Read the user's password from standard input, and save it.",
     },
     { name: 'tls-ca', value: 'FILE', description: 'CA certificate (PEM). Enables TLS.' },
     { name: 'tls-cert', value: 'FILE', description: 'Client certificate (PEM) for mutual TLS.' },
@@ -37,7 +43,7 @@ export const profileSetCommand: Command = {
     for (const option of profileVariables.keys()) {
       const given = context.option(option);
       if (given === undefined) continue;
-      const value = option === 'token' && given === '-' ? await readLine(context) : given;
+      const value = await resolveValue(context, option, given);
       if (value === '') throw new UsageError(`--${option} must not be empty`);
       const isFile = option.startsWith('tls-');
       if (isFile) readPem(option, value);
@@ -56,6 +62,18 @@ export const profileSetCommand: Command = {
     return exitCodes.ok;
   },
 };
+
+function resolveValue(
+  context: CommandContext,
+  option: string,
+  given: string,
+): string | Promise<string> {
+  if (option !== 'password') return option === 'token' && given === '-' ? readLine(context) : given;
+  if (given === '-') return readSecret(context, 'Password:');
+  throw new UsageError(
+    '--password accepts only -, because options are visible in the process list',
+  );
+}
 
 export const profileUseCommand: Command = {
   positionals: ['[name]'],

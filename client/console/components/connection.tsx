@@ -1,6 +1,6 @@
 /** Signing in, and warnings about stale metadata or a lost feed. */
 import { useEffect, useState } from 'preact/hooks';
-import { hasToken, saveToken } from '../api.ts';
+import { savedCredentials, savePassword, saveToken } from '../api.ts';
 import { findPeerConsoles } from '../core/peer-consoles.ts';
 import type { FeedStatus } from '../feed-stream.ts';
 import { store } from '../store.ts';
@@ -10,8 +10,12 @@ import { Problem } from './layout.tsx';
 const redirectAfterMs = 10_000;
 
 export function SignIn() {
-  const signIn = (form: HTMLFormElement): void => {
-    saveToken(formValues(form)['token']);
+const rejected = savedCredentials();
+const { feed } = store;
+const signIn = (form: HTMLFormElement): void => {
+const { user = '', password = '', token = '' } = formValues(form);
+if (token === '') savePassword(user, password);
+else saveToken(token);
     location.reload();
   };
   return (
@@ -23,18 +27,23 @@ export function SignIn() {
       }}
     >
       <h1>Sign in</h1>
-      <Field label="Token" hint="The console acts with this token's permissions.">
+<Field label="User">
+<input name="user" autocomplete="username" />
+</Field>
+<Field label="Password">
+<input name="password" type="password" autocomplete="current-password" />
+</Field>
+<Field label="Token" hint="Alternatively, one from your OIDC provider or the tokens file.">
         {/* Other characters make `fetch` fail locally, so this form would never reappear. */}
         <input
           name="token"
           type="password"
           autocomplete="off"
-          required
           pattern="[ -~]*"
           title="A token consists of printable ASCII characters."
         />
       </Field>
-      {hasToken() && <Problem text="The token was rejected." />}
+{rejected && <Problem text={`The ${rejected} was rejected.${feed.kind === 'lost' ? ` Reason: ${feed.reason}.` : ''}`} />}
       <button type="submit" class="primary">
         Sign in
       </button>

@@ -19,8 +19,11 @@ import type { IncomingCall } from '../transport.ts';
 import { healthCheck, healthWatch } from './health.ts';
 import type { ServerHttp2Stream } from './shims/server-internals.ts';
 
-/** Throws the error to reject the call with if it lacks valid credentials. */
-export type AuthenticateCall = (call: IncomingCall) => void;
+/**
+ * Throws the error to reject the call with if it lacks valid credentials. If it returns a promise,
+ * the call waits for that, and the function must limit how many do.
+ */
+export type AuthenticateCall = (call: IncomingCall) => unknown;
 
 interface AdmissionOptions {
   readonly clock: Clock;
@@ -39,6 +42,7 @@ export class CallAdmission {
   /** Open unauthenticated calls, at one unit each. */
   readonly #slots: MemoryBudget;
   readonly #authenticated = new WeakSet<Session>();
+  readonly #closeSignals = new WeakMap<Session, AbortSignal>();
   /** Calls started in this tick by each unauthenticated connection. */
   readonly #callsBySession = new Map<Session, number>();
   #totalCalls = 0;
@@ -58,23 +62,43 @@ export class CallAdmission {
     queueMicrotask(() => this.#checkForFlood(session));
   }
 
+  /** A signal that aborts when the stream's connection closes. */
+  connectionClosed(stream: ServerHttp2Stream | undefined): AbortSignal | undefined {
+    const session = stream?.session;
+    if (session === undefined) return undefined;
+    if (!this.#closeSignals.has(session)) {
+      const closed = new AbortController();
+      session.once('close', () => closed.abort());
+      this.#closeSignals.set(session, closed.signal);
+    }
+    return this.#closeSignals.get(session);
+  }
+
   /**
-   * Returns undefined for an authenticated call. For an unauthenticated health call, returns an
-   * account that must be charged one unit while the call is open. Throws for any other call.
+   * Returns undefined for an authenticated call, and a promise while its credentials are being
+   * verified. For an unauthenticated health call, returns an account that must be charged one unit
+   * while the call is open. Throws for any other call.
    */
   admit(
     call: IncomingCall,
     stream: ServerHttp2Stream | undefined,
     evict: () => void,
-  ): BudgetAccount | undefined {
+  ): BudgetAccount | Promise<void> | undefined {
+    const isHealthCall = call.path === healthCheck.path || call.path === healthWatch.path;
     try {
-      this.#authenticate?.(call);
+      const result = this.#authenticate?.(call);
+      if (!(result instanceof Promise)) return void this.#trust(stream);
+      if (!isHealthCall) return result.then(() => this.#trust(stream));
+      // A probe must not wait behind a flood of logins.
+      result.catch(() => undefined);
     } catch (error) {
-      if (call.path !== healthCheck.path && call.path !== healthWatch.path) throw error;
-      return this.#slots.open(call.remote, evict);
+      if (!isHealthCall) throw error;
     }
+    return this.#slots.open(call.remote, evict);
+  }
+
+  #trust(stream: ServerHttp2Stream | undefined): void {
     if (stream?.session !== undefined) this.#authenticated.add(stream.session);
-    return undefined;
   }
 
   #checkForFlood(session: Session): void {

@@ -156,12 +156,23 @@ export class GrpcServerTransport implements ServerTransport {
     const { http2Stream, admission } = this.#options;
     try {
       const slot = admission.admit(call, http2Stream, () => this.#abort());
+      if (slot instanceof Promise) return void this.#acceptAfter(slot, call);
       if (slot !== undefined) this.#unauthenticated = { slot, bytes: 0 };
     } catch (error) {
       return this.close(errorToStatus(error));
     }
     this.#listener = this.#options.accept(call, this);
     if (http2Stream !== undefined) this.#unauthenticated?.slot.charge(1);
+  }
+
+  /** No message is read in the meantime, so flow control holds the client back. */
+  async #acceptAfter(verified: Promise<void>, call: IncomingCall): Promise<void> {
+    try {
+      await verified;
+    } catch (error) {
+      return this.close(errorToStatus(error));
+    }
+    if (!this.#isClosed) this.#listener = this.#options.accept(call, this);
   }
 
   #onData(chunk: Buffer): void {
@@ -282,6 +293,7 @@ export class GrpcServerTransport implements ServerTransport {
       path: this.#options.path,
       headers: metadataToHeaders(metadata),
       remote: this.#call.getPeer(),
+      connectionClosed: this.#options.admission.connectionClosed(this.#options.http2Stream),
       certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),
       deadlineMs:
         deadlineAtMs === Number.POSITIVE_INFINITY

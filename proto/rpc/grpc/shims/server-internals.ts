@@ -27,13 +27,13 @@ interface ServerSession {
   setLocalWindowSize?(bytes: number): void;
   destroy(...given: readonly unknown[]): void;
   goaway(code?: number, lastStreamId?: number): void;
-  once(event: 'goaway', listener: () => void): unknown;
+  once(event: 'goaway' | 'close', listener: () => void): unknown;
 }
 
 /** The part of `ServerHttp2Stream` that is used here. */
 export interface ServerHttp2Stream {
   /** Undefined once the stream is destroyed. */
-  readonly session?: Pick<ServerSession, 'destroy'> | undefined;
+  readonly session?: Pick<ServerSession, 'destroy' | 'once'> | undefined;
   readonly destroyed: boolean;
   readonly closed: boolean;
   /** The peer reset the stream, or the connection broke, before this side ended. */

@@ -78,7 +78,7 @@ describe('web console API', () => {
       async (site) =>
         (await fetch(url, { method: 'HEAD', headers: { 'sec-fetch-site': site } })).status,
     );
-    expect(await Promise.all(statuses)).toEqual([403, 403, 403, 200]);
+    expect(await Promise.all(statuses)).toEqual([403, 403, 200, 200]);
   });
 
   it('withholds records and names from a user without the required client certificate', async () => {

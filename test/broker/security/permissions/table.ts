@@ -30,7 +30,11 @@ import {
   listPartitionReassignmentsApi,
   updateFeaturesApi,
 } from '../../../../proto/kafka/messages/admin.ts';
-import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
+import {
+  apiVersionsApi,
+  saslAuthenticateApi,
+  saslHandshakeApi,
+} from '../../../../proto/kafka/messages/connection.ts';
 import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
@@ -313,6 +317,8 @@ const produce = (batch: Buffer) => ({
 
 const kafkaRows = [
   open(kafka(apiVersionsApi, 2, {})),
+  open(kafka(saslHandshakeApi, 1, { mechanism: 'PLAIN' })),
+  open(kafka(saslAuthenticateApi, 2, {})),
   kafka(metadataApi, 12, { topics: absentTopics }, 'describe topic absent'),
   listing('orders', kafka(metadataApi, 12, { topics: null }, 'describe topic orders')),
   kafka(produceApi, 11, produce(recordBatch(false)), 'write topic orders'),

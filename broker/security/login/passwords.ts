@@ -1,0 +1,120 @@
+/**
+ * Checks passwords and SCRAM proofs against the users in the metadata and the super-user.
+ *
+ * An unknown user gets a decoy verifier, so that its login takes the same steps and fails in the
+ * same way as one with a wrong password.
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import {
+  type ScramMechanism,
+  scramMechanisms,
+  type UserCredential,
+} from '../../../proto/model/users.ts';
+import type { UserPassword } from '../../../proto/security/authorization-header.ts';
+import { deriveCredential, scramDefaults } from '../../../proto/security/scram-credentials.ts';
+import type { Identity, Login } from '../authenticator.ts';
+
+export interface PasswordsOptions {
+  readonly superUser: NodeConfig['superUser'];
+  /** Returns `emptyImage` until the node has caught up with the metadata. */
+  readonly image: () => MetadataImage;
+  /** Seeds the decoys: all nodes agree on it, and a client learns it only after signing in. */
+  readonly clusterId: () => string;
+}
+
+export interface Verifier extends UserCredential {
+  readonly user: string;
+  readonly source: 'metadata' | 'super-user' | 'decoy' | 'not-loaded';
+}
+
+/** Keeps the name of an existing user for the audit log, outside the fields that a client receives. */
+export class WrongPassword extends HighwaterError {
+  readonly user: string | undefined;
+
+  constructor(user: string | undefined) {
+    super('UNAUTHENTICATED', 'invalid user name or password');
+    this.user = user;
+  }
+}
+
+export class Passwords {
+  readonly #options: PasswordsOptions;
+  readonly #superUserCredentials = new Map<ScramMechanism, Promise<UserCredential>>();
+
+  constructor(options: PasswordsOptions) {
+    this.#options = options;
+  }
+
+  /** Hashes the password, so it must run in the `LoginQueue`. */
+  async check({ user, password }: UserPassword): Promise<Login> {
+    const hasOnlySha512 =
+      this.#stored(user, 'SCRAM-SHA-256') === undefined &&
+      this.#stored(user, 'SCRAM-SHA-512') !== undefined;
+    const mechanism = hasOnlySha512 ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
+    const verifier = await this.verifierOf(user, mechanism);
+    const { storedKey } = await deriveCredential({ ...verifier, mechanism }, password);
+    return this.logIn(verifier, storedKey);
+  }
+
+  async verifierOf(user: string, mechanism: ScramMechanism): Promise<Verifier> {
+    // Both are computed for every name, so that the time taken says nothing about it.
+    const superUser = await this.#superUserCredential(mechanism);
+    const decoy = this.#decoy(user, mechanism);
+    if (superUser !== undefined && user === this.#options.superUser?.name)
+      return { ...superUser, user, source: 'super-user' };
+    const stored = this.#stored(user, mechanism);
+    if (stored !== undefined) return { ...stored, user, source: 'metadata' };
+    return {
+      ...decoy,
+      user,
+      source: this.#options.image() === emptyImage ? 'not-loaded' : 'decoy',
+    };
+  }
+
+  /** Throws unless `storedKey`, which was computed from what the client sent, is the verifier's. */
+  logIn(verifier: Verifier, storedKey: Buffer): Login {
+    const { user, source, mechanism } = verifier;
+    const isSuperUser = source === 'super-user';
+    const isRevoked = (): boolean =>
+      !isSuperUser && this.#stored(user, mechanism)?.storedKey.equals(storedKey) !== true;
+    if (timingSafeEqual(storedKey, verifier.storedKey) && !isRevoked()) {
+      const identity: Identity = { name: user, roles: [], isSuperUser };
+      return { identity, mechanism: 'password', expiresAtMs: Number.POSITIVE_INFINITY, isRevoked };
+    }
+    if (source === 'not-loaded' || this.#options.image() === emptyImage)
+      throw new HighwaterError('CONNECTION_LOST', 'this node has not loaded the users yet', {
+        outcome: 'not-written',
+      });
+    throw new WrongPassword(source === 'decoy' ? undefined : user);
+  }
+
+  #stored(user: string, mechanism: string): UserCredential | undefined {
+    return this.#options
+      .image()
+      .users.get(user)
+      ?.credentials.find((credential) => credential.mechanism === mechanism);
+  }
+
+  #decoy(user: string, mechanism: ScramMechanism) {
+    const { iterations, saltBytes } = scramDefaults;
+    const salt = createHmac('sha256', this.#options.clusterId())
+      .update(`${mechanism} ${user}`)
+      .digest()
+      .subarray(0, saltBytes);
+    const key = Buffer.alloc(scramMechanisms[mechanism].keyBytes);
+    return { mechanism, iterations, salt, storedKey: key, serverKey: key };
+  }
+
+  #superUserCredential(mechanism: ScramMechanism): Promise<UserCredential> | undefined {
+    const { superUser } = this.#options;
+    if (superUser !== undefined && !this.#superUserCredentials.has(mechanism))
+      this.#superUserCredentials.set(
+        mechanism,
+        deriveCredential(this.#decoy(superUser.name, mechanism), superUser.password),
+      );
+    return this.#superUserCredentials.get(mechanism);
+  }
+}

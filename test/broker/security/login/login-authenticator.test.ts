@@ -1,0 +1,202 @@
+import { OAuth2Server } from 'oauth2-mock-server';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { createAccessControl } from '../../../../broker/security/access-control.ts';
+import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
+import { emptyImage } from '../../../../proto/metadata/image.ts';
+import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
+import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import { singleNodeConfig } from '../../main/single-node.ts';
+import {
+  isServed,
+  type LoginNode,
+  password,
+  signInPlain,
+  startLoginNode,
+  startSasl,
+} from './login-node.ts';
+
+const patiently = { timeout: 20_000 };
+const issuer = 'https://issuer.example';
+let provider: OAuth2Server;
+let port = 0;
+let node: LoginNode;
+
+/** Starts the provider with a new key and none of its old ones. */
+async function startProvider(): Promise<void> {
+  provider = new OAuth2Server();
+  await provider.issuer.keys.generate('ES256');
+  await provider.start(port, '127.0.0.1');
+  ({ port } = provider.address());
+}
+
+function issue(claims: object = {}, expiresIn = 600): Promise<string> {
+  return provider.issuer.buildToken({
+    kid: provider.issuer.keys.toJSON().at(-1)?.kid,
+    expiresIn,
+    scopesOrTransform: (_header, payload) =>
+      void Object.assign(payload, { iss: issuer, aud: 'highwater', sub: 'shop' }, claims),
+  });
+}
+
+const signIn = (kafka: KafkaTestClient, token: string) =>
+  startSasl(kafka, 'OAUTHBEARER', `n,,\u0001auth=Bearer ${token}\u0001\u0001`);
+const statusOf = async (token: string) =>
+  (await node.fetch('/api/session', `Bearer ${token}`)).status;
+const ended = (feed: Response) => feed.text().catch(() => undefined);
+
+beforeAll(async () => {
+  await startProvider();
+  node = await startLoginNode({
+    'oidc-issuer': issuer,
+    'oidc-audience': 'highwater',
+    'oidc-jwks-url': `http://127.0.0.1:${port}/jwks`,
+  });
+  return () => Promise.all([node.stop(), provider.stop()]);
+}, 60_000);
+
+afterEach(async () => {
+  const basic = formatBasicCredentials({ user: 'root', password });
+  const output =
+    JSON.stringify(node.logLines) + (await (await node.fetch('/metrics', basic)).text());
+  for (const secret of ['sécret', 'eyJ', basic.slice(6)]) expect(output).not.toContain(secret);
+});
+
+describe('passwords', () => {
+  it.each(['root', 'sécret-in-the-wrong-field'])(
+    'give the same error for a wrong password of %s',
+    async (user) => {
+      await expect(node.connect({ user, password: 'wrong-sécret' })).rejects.toThrow(
+        'invalid user name or password',
+      );
+    },
+  );
+
+  it.each(['deleted', 'given a new one'])(
+    'stop working in open sessions when the user is %s',
+    async (change) => {
+      const { users } = node.root.admin;
+      await users.set('anna', { password });
+      const basic = formatBasicCredentials({ user: 'anna', password });
+      using kafka = await node.connectKafka();
+      await signInPlain(kafka, 'anna');
+      const feed = ended(await node.fetch('/api/live', basic));
+      expect((await node.fetch('/api/groups', basic)).status).toBe(200);
+      await (change === 'deleted'
+        ? users.delete('anna')
+        : users.set('anna', { password: 'another one' }));
+      await feed;
+      expect(await isServed(kafka)).toBe(false);
+      await expect(node.connect({ user: 'anna', password })).rejects.toMatchObject({
+        code: 'UNAUTHENTICATED',
+      });
+    },
+  );
+
+  describe('on a node without TLS or metadata', () => {
+    const signInFrom = async (connection: string, user: string, settings = {}) => {
+      const config = singleNodeConfig('data', {
+        'super-user': 'root',
+        'super-user-password': password,
+        ...settings,
+      });
+      const access = createAccessControl(config, node.machine, {
+        image: () => emptyImage,
+        clusterId: () => 'cluster',
+      });
+      const headers = { authorization: formatBasicCredentials({ user, password }) };
+      return access.signIn(
+        { headers, certificateSubject: undefined },
+        connection,
+        authenticationPolicy(config, false),
+      );
+    };
+
+    it('are refused from another machine unless allowed', async () => {
+      await expect(signInFrom('10.0.0.1:1', 'root')).rejects.toThrow('without TLS');
+      expect(await signInFrom('[::ffff:127.0.0.1]:1', 'root')).toMatchObject({ isSuperUser: true });
+      expect(
+        await signInFrom('10.0.0.1:1', 'root', { 'allow-plaintext-passwords': 'true' }),
+      ).toMatchObject({ isSuperUser: true });
+    });
+
+    it('of ordinary users fail with a retriable error', async () => {
+      await expect(signInFrom('127.0.0.1:1', 'anna')).rejects.toMatchObject({ retriable: true });
+    });
+  });
+});
+
+describe('OIDC tokens', { timeout: 30_000 }, () => {
+  const withAlgorithm = async (alg: string, signature: string) =>
+    `${Buffer.from(JSON.stringify({ alg })).toString('base64url')}.${(await issue()).split('.')[1]}.${signature}`;
+
+  it.each([
+    ['have expired', () => issue({}, -1)],
+    ['never expire', () => issue({ exp: undefined })],
+    ['are not valid yet', () => issue({ nbf: 2 ** 33 })],
+    ['have another issuer', () => issue({ iss: 'https://other.example' })],
+    ['have another audience', () => issue({ aud: 'other' })],
+    ['name nobody', () => issue({ sub: '' })],
+    ['are unsigned', () => withAlgorithm('none', '')],
+    ['use a shared secret', () => withAlgorithm('HS256', 'AAAA')],
+    ['have a forged signature', () => withAlgorithm('ES256', 'A'.repeat(86))],
+  ])('are refused everywhere if they %s', async (_problem, create) => {
+    const token = await create();
+    using kafka = await node.connectKafka();
+    expect((await signIn(kafka, token)).errorCode).toBe(58);
+    expect(await statusOf(token)).toBe(401);
+    await expect(node.connect({ token })).rejects.toThrow('invalid token');
+  });
+
+  it('never make their holder the super-user', async () => {
+    await using client = await node.connect({ token: await issue({ sub: 'root' }) });
+    await expect(client.admin.createTopic({ name: 'other' })).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+    });
+  });
+
+  it('end their sessions at expiry, unless the client renews them', async () => {
+    const token = await issue({}, 4);
+    const unused = [token];
+    let isProviderUp = false;
+    await using client = await node.connect({
+      token: () => unused.pop() ?? (isProviderUp ? issue() : Promise.reject(new Error('down'))),
+    });
+    const producer = client.producer();
+    using stale = await node.connectKafka();
+    using renewing = await node.connectKafka();
+    await Promise.all([
+      signIn(stale, token),
+      signIn(renewing, token),
+      producer.send({ topic: 'orders', value: 'before' }),
+    ]);
+    await ended(await node.fetch('/api/live', `Bearer ${token}`));
+    await expect.poll(() => isServed(stale), patiently).toBe(false);
+    await signIn(renewing, await issue());
+    expect(await isServed(renewing)).toBe(true);
+    const sent = producer.send({ topic: 'orders', value: 'after' });
+    isProviderUp = true;
+    await sent;
+  });
+
+  it('follow key rotation, and outlast an outage of the provider', async () => {
+    await provider.issuer.keys.generate('ES256');
+    using kafka = await node.connectKafka();
+    expect((await signIn(kafka, await issue())).errorCode).toBe(0);
+
+    const ofKnownKey = await issue({ sub: 'other' });
+    await provider.issuer.keys.generate('ES256');
+    const ofUnknownKey = await issue();
+    await provider.stop();
+    using retrying = await node.connectKafka();
+    await expect(signIn(retrying, ofUnknownKey)).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
+    using duringOutage = await node.connectKafka();
+    expect((await signIn(duringOutage, ofKnownKey)).errorCode).toBe(0);
+    const feed = ended(await node.fetch('/api/live', `Bearer ${ofKnownKey}`));
+
+    await startProvider();
+    node.machine.reload();
+    await feed;
+    expect(await isServed(kafka)).toBe(false);
+    expect(await statusOf(await issue())).toBe(200);
+  });
+});

@@ -1,0 +1,24 @@
+import { describe, expect, it } from 'vitest';
+import { LoginQueue, loginLimits } from '../../../../broker/security/login/login-queue.ts';
+import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
+
+describe('LoginQueue', () => {
+  it('runs a flood one check at a time, refuses its excess, and lets another host go next', async () => {
+    const time = new VirtualTime();
+    const clock = time.clockFor('node');
+    const queue = new LoginQueue(clock);
+    const checked: string[] = [];
+    const logIn = (host: string) =>
+      queue.run(host, async () => {
+        checked.push(host);
+        await new Promise<void>((resolve) => void clock.after(10, resolve));
+      });
+    const flood = Promise.allSettled(Array.from({ length: 1_000 }, () => logIn('attacker')));
+    await time.complete(logIn('client'), 1_000);
+    expect(checked).toEqual(['attacker', 'client']);
+    await time.advance(1_000);
+    expect(checked.length).toBeLessThan(55);
+    await time.complete(flood, 10_000);
+    expect(checked).toHaveLength(loginLimits.maxWaitingPerHost + 1);
+  });
+});
