@@ -9,7 +9,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { LatencyHistogram, type TrafficStats } from '../observability/metrics/traffic.ts';
-import { AccessControl } from '../security/access-control.ts';
+import type { AccessControl } from '../security/access-control.ts';
 import type { Credentials, Principal } from '../security/authenticator.ts';
 import type { Authorizer, Operation, Resource } from '../security/authorizer.ts';
 import {

@@ -21,7 +21,7 @@ import {
 import { nodeMetrics } from '../observability/metrics/node-metrics.ts';
 import { createNodeView } from '../observability/node-view.ts';
 import type { NodeReadiness } from '../observability/readiness.ts';
-import { AccessControl } from '../security/access-control.ts';
+import type { AccessControl } from '../security/access-control.ts';
 import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';
 import { anonymousToken } from '../security/token-authenticator.ts';
 import type { BrokerRole } from './broker-role.ts';

@@ -8,7 +8,7 @@ import type { TransactionStats } from '../coordinator/transaction/transaction-co
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { AuditLog } from '../security/audit-log.ts';
+import type { AuditLog } from '../security/audit-log.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
 import { TrafficStats } from './metrics/traffic.ts';
 import type { NodeReadiness } from './readiness.ts';

@@ -17,7 +17,7 @@ import {
 } from '../../proto/model/acls.ts';
 import type { ErrorCode, ErrorFacts } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { AuditLog } from './audit-log.ts';
+import type { AuditLog } from './audit-log.ts';
 import type { Principal } from './authenticator.ts';
 import { AclIndex } from './core/acl-index.ts';
 

@@ -1,6 +1,6 @@
 /** Manages ACLs, users and quotas. */
 
-import { AlterUserRequest } from '../../proto/generated/highwater/v1/access.ts';
+import type { AlterUserRequest } from '../../proto/generated/highwater/v1/access.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { rulesOfRole, validRoles } from '../../proto/metadata/roles.ts';
 import {
@@ -22,7 +22,8 @@ import {
   validateList,
   validateOptions,
 } from '../validation.ts';
-import { AdminCalls, type CallLimits } from './admin-calls.ts';
+import type { AdminCalls } from './admin-calls.ts';
+import { type CallLimits } from './admin-calls.ts';
 
 /**
  * Describes ACLs for one principal: either `operations` on exactly one resource, or a `role`. A name

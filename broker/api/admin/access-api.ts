@@ -1,14 +1,14 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
+import type { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/acls.ts';
 import type { Quota } from '../../../proto/model/quotas.ts';
 import type { UserInfo } from '../../../proto/model/users.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import { AccessControl } from '../../security/access-control.ts';
+import type { AccessControl } from '../../security/access-control.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { Admission } from '../admission.ts';
+import type { Admission } from '../admission.ts';
 import type { RequestContext } from '../request.ts';
-import { AdminApi } from './admin-api.ts';
+import type { AdminApi } from './admin-api.ts';
 
 interface AccessApiOptions {
   readonly admission: Admission;

@@ -14,7 +14,7 @@ import {
   parseRecordsQuery,
 } from '../../observability/console/record-pages.ts';
 import { RequestFields } from '../../observability/console/request-fields.ts';
-import { AccessControl } from '../../security/access-control.ts';
+import type { AccessControl } from '../../security/access-control.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import {
   checkConsoleRequest,

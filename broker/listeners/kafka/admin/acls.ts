@@ -10,7 +10,7 @@ import { type Acl, type AclFilter, matchesFilter, parseAcl } from '../../../../p
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { clusterError, kafkaError } from '../errors.ts';
 import { operationCodes } from '../operations.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 
 type Codes = Readonly<Record<string, number>>;
 

@@ -9,7 +9,7 @@ import { principalPrefix } from '../../../../proto/model/acls.ts';
 import type { Quota, QuotaLimits } from '../../../../proto/model/quotas.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { clusterError } from '../errors.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 import { invalidRequest, runItems } from './items.ts';
 
 /** Kafka has no limit on the connections of a user, so the last key is Highwater's own. */

@@ -15,7 +15,7 @@ import { credentialForSaltedPassword } from '../../../../proto/security/scram-cr
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { AdminChange } from '../../../api/controller-gateway.ts';
 import { clusterError, type KafkaError, kafkaError } from '../errors.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 import { runItems } from './items.ts';
 
 /** Indexed by Kafka's code. */

@@ -9,7 +9,7 @@ import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts'
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { deleteTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { metadataApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
-import { HighwaterError } from '../../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';

@@ -26,9 +26,9 @@ import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset, revision } from '../../../../proto/model/offset.ts';
 import type { RpcChannel, StreamMethod } from '../../../../proto/runtime/rpc.ts';
 import { acl, referenceAllows } from '../../../support/acls.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 
 const headers = { authorization: 'Bearer tenant' };
