@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import { TrafficStats } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { Principal } from '../security/authenticator.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import type { RequestContext } from './request.ts';

@@ -41,7 +41,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
-import { AccessControl } from '../security/access-control.ts';
+import type { AccessControl } from '../security/access-control.ts';
 import type { AuthenticationPolicy } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';

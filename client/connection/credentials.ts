@@ -9,7 +9,7 @@ import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { RpcConnector, RpcHeaders } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { formatBasicCredentials } from '../../proto/security/authorization-header.ts';
-import { ClientLog } from '../client-log.ts';
+import type { ClientLog } from '../client-log.ts';
 import { abortError } from '../waiting.ts';
 import type { ClientRuntime } from './connection-pool.ts';
 import { observeConnector } from './observed-connector.ts';

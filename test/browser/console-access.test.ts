@@ -4,9 +4,32 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
+import { password, startLoginNode } from '../broker/security/login/login-node.ts';
 import { act, browserPath, expectText, launch, openPage } from './open-browser.ts';
 
-describe.skipIf(browserPath === undefined)('web console token prompt', () => {
+describe.skipIf(browserPath === undefined)('web console sign-in', () => {
+  it('accepts a user with the right password only', async () => {
+    const node = await startLoginNode();
+    const browser = await launch();
+    onTestFinished(async () => {
+      await browser.close();
+      await node.stop();
+    });
+    const { page } = await openPage(browser, `http://${node.running.addresses.http}`, {
+      width: 1440,
+      height: 1000,
+    });
+    const signIn = async (typed: string): Promise<void> => {
+      await page.getByLabel('User').fill('root');
+      await page.getByLabel('Password').fill(typed);
+      await page.getByRole('button', { name: 'Sign in' }).click();
+    };
+    await signIn('wrong');
+    await expectText(page, 'main form', /invalid user name or password/);
+    await signIn(password);
+    await expectText(page, '.live', /live from node 1/);
+  });
+
   it('rejects bad tokens, and allows a user only what their roles permit', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'highwater-token-'));
     const tokens = join(folder, 'tokens');

@@ -12,7 +12,7 @@ import type { Principal } from '../../security/authenticator.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { Admission } from '../admission.ts';
 import type { PartitionRef } from '../hosted-partitions.ts';
-import { Throttle } from '../quotas.ts';
+import type { Throttle } from '../quotas.ts';
 import {
   bareResultBytes,
   type ClientStream,

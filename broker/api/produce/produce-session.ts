@@ -1,6 +1,6 @@
 import type { Principal } from '../../security/authenticator.ts';
 import type { PendingWrites } from '../admission.ts';
-import { Quotas, Throttle } from '../quotas.ts';
+import type { Quotas, Throttle } from '../quotas.ts';
 import type { ClientStream, StreamSession } from '../request.ts';
 import type { ProduceRequest, ProduceResponse } from './produce-request.ts';
 

@@ -18,7 +18,7 @@ import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/ha
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
-import { Throttle } from '../../api/quotas.ts';
+import type { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
 import type { KafkaPeer } from './router.ts';
 import { SaslSession } from './sasl-session.ts';

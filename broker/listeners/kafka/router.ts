@@ -3,7 +3,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schem
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { RequestContext } from '../../api/request.ts';
-import { SaslSession } from './sasl-session.ts';
+import type { SaslSession } from './sasl-session.ts';
 
 /** A client's connection. To keep state per connection, use this object as a `WeakMap` key. */
 export interface KafkaPeer {

@@ -9,10 +9,10 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { SaslMechanism } from '../../../proto/model/users.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ByteSocket } from '../../../proto/runtime/socket.ts';
-import { Admission } from '../../api/admission.ts';
+import type { Admission } from '../../api/admission.ts';
 import { hostOf } from '../../security/access-control.ts';
 import type { Credentials, Login, Principal } from '../../security/authenticator.ts';
-import { LoginAuthenticator } from '../../security/login/login-authenticator.ts';
+import type { LoginAuthenticator } from '../../security/login/login-authenticator.ts';
 import { type AuthenticationPolicy, acceptsPasswordFrom } from '../../security/login/policy.ts';
 import { firstSaslStep, type SaslStep } from '../../security/login/sasl-mechanisms.ts';
 

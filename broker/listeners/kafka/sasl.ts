@@ -3,7 +3,7 @@
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { saslAuthenticateApi, saslHandshakeApi } from '../../../proto/kafka/messages/connection.ts';
 import { kafkaError } from './errors.ts';
-import { KafkaRouter } from './router.ts';
+import type { KafkaRouter } from './router.ts';
 
 export function registerSasl(router: KafkaRouter): void {
   router.register(saslHandshakeApi, {
@@ -19,7 +19,9 @@ export function registerSasl(router: KafkaRouter): void {
         mechanisms,
       };
     },
-    fail: (error, _request, { peer }) => void peer.close(error.message),
+    fail(error, _request, { peer }): undefined {
+      peer.close(error.message);
+    },
   });
   router.register(saslAuthenticateApi, {
     isPublic: true,
@@ -33,7 +35,10 @@ export function registerSasl(router: KafkaRouter): void {
     },
     fail({ code, message }, _request, { peer }) {
       // Clients give up after any error code here, but retry after a disconnection.
-      if (code !== 'UNAUTHENTICATED') return void peer.close(message);
+      if (code !== 'UNAUTHENTICATED') {
+        peer.close(message);
+        return undefined;
+      }
       peer.end();
       return kafkaError('SASL_AUTHENTICATION_FAILED', `Authentication failed: ${message}`);
     },

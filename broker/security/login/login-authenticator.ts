@@ -15,7 +15,7 @@ import {
   parseBearerToken,
   type UserPassword,
 } from '../../../proto/security/authorization-header.ts';
-import { AuditLog } from '../audit-log.ts';
+import type { AuditLog } from '../audit-log.ts';
 import {
   type Authenticator,
   type Credentials,

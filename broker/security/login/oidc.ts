@@ -13,7 +13,7 @@ import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { Login } from '../authenticator.ts';
-import { LoginQueue } from './login-queue.ts';
+import type { LoginQueue } from './login-queue.ts';
 
 interface OidcOptions {
   readonly config: NonNullable<NodeConfig['oidc']>;

@@ -14,8 +14,8 @@ import {
   parseScramFinal,
   parseScramFirst,
 } from '../core/sasl-messages.ts';
-import { LoginAuthenticator } from './login-authenticator.ts';
-import { Passwords } from './passwords.ts';
+import type { LoginAuthenticator } from './login-authenticator.ts';
+import type { Passwords } from './passwords.ts';
 
 /** Takes the client's next message. Rejects with UNAUTHENTICATED, or with a retriable error. */
 export type SaslStep = (

@@ -87,7 +87,10 @@ export class CallAdmission {
     const isHealthCall = call.path === healthCheck.path || call.path === healthWatch.path;
     try {
       const result = this.#authenticate?.(call);
-      if (!(result instanceof Promise)) return void this.#trust(stream);
+      if (!(result instanceof Promise)) {
+        this.#trust(stream);
+        return undefined;
+      }
       if (!isHealthCall) return result.then(() => this.#trust(stream));
       // A probe must not wait behind a flood of logins.
       result.catch(() => undefined);

@@ -6,7 +6,7 @@ import {
   saslHandshakeApi,
 } from '../../../../proto/kafka/messages/connection.ts';
 import { saslMechanisms } from '../../../../proto/model/users.ts';
-import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import {
   isServed,
   type LoginNode,
@@ -49,7 +49,11 @@ describe('SASL', () => {
     async (mechanism) => {
       for (const username of ['root', 'a=,b']) {
         const sasl = { mechanism, username, password } as kafkajs.SASLOptions;
-        const admin = new kafkajs.Kafka({ brokers: [node.address], sasl, logLevel: 0 }).admin();
+        const admin = new kafkajs.Kafka({
+          brokers: [node.address],
+          sasl,
+          logLevel: kafkajs.logLevel.NOTHING,
+        }).admin();
         await admin.connect();
         expect(await admin.listTopics()).toContain('orders');
         await admin.disconnect();

@@ -4,7 +4,7 @@ import { createAccessControl } from '../../../../broker/security/access-control.
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
-import { KafkaTestClient } from '../../../support/kafka-client.ts';
+import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 import {
   isServed,
