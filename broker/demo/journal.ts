@@ -39,7 +39,8 @@ async function follow(
         const key = `${event.wallMs} ${event.kind} ${event.subject}`;
         if (seen.has(key)) continue;
         seen.add(key);
-        if (!hiddenKinds.has(event.kind)) onEvent(event);
+        // One failed node causes a dozen elections in internal topics, which would bury the story.
+        if (!hiddenKinds.has(event.kind) && !event.subject.startsWith('__')) onEvent(event);
       }
     } catch {
       // The broker or the active controller is gone. Retry with the next one.

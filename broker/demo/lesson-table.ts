@@ -35,6 +35,11 @@ export const lessons: readonly LazyLesson[] = [
     load: async () => (await import('./lessons/fencing.ts')).fencingLesson,
   },
   {
+    name: 'transactions',
+    summary: 'A processor and its coordinator are killed in mid-transfer; the totals stay right.',
+    load: async () => (await import('./lessons/transactions.ts')).transactionsLesson,
+  },
+  {
     name: 'controller',
     summary: 'A standby replaces a failed controller; acks=all writes continue without a quorum.',
     load: async () => (await import('./lessons/controller.ts')).controllerLesson,

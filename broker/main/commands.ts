@@ -124,6 +124,24 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/access.ts')).quotaDeleteCommand,
   },
   {
+    name: 'transaction list',
+    summary: 'List transactional IDs and the state of their transactions.',
+    load: async () =>
+      (await import('../../client/cli/commands/transaction.ts')).transactionListCommand,
+  },
+  {
+    name: 'transaction describe',
+    summary: 'Show the partitions and groups of a transaction.',
+    load: async () =>
+      (await import('../../client/cli/commands/transaction.ts')).transactionDescribeCommand,
+  },
+  {
+    name: 'transaction abort',
+    summary: 'Abort an open transaction without waiting for its timeout.',
+    load: async () =>
+      (await import('../../client/cli/commands/transaction.ts')).transactionAbortCommand,
+  },
+  {
     name: 'lock list',
     summary: 'List the locks that have a holder or waiters.',
     load: async () => (await import('../../client/cli/commands/lock.ts')).lockListCommand,

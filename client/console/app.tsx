@@ -13,6 +13,7 @@ import { PartitionPage } from './pages/partition.tsx';
 import { TimelinePage } from './pages/timeline.tsx';
 import { TopicPage } from './pages/topic.tsx';
 import { TopicsPage } from './pages/topics.tsx';
+import { TransactionPage, TransactionsPage } from './pages/transactions.tsx';
 import { currentRoute, href } from './route.ts';
 import { store } from './store.ts';
 
@@ -29,10 +30,19 @@ const sections = [
     kinds: ['groups'],
     icon: 'M8 3h6v5H8zM2 15h6v4H2zM14 15h6v4h-6zM11 8v3M5 15v-4h12v4',
   },
+  {
+    label: 'Transactions',
+    kinds: ['transactions'],
+    icon: 'M3 7h15M14 3l4 4-4 4M19 15H4M8 11l-4 4 4 4',
+  },
   { label: 'Locks', kinds: ['locks'], icon: 'M4 10h14v9H4zM7 10V7a4 4 0 0 1 8 0v3M11 13v3' },
   { label: 'Brokers', kinds: ['brokers'], icon: 'M3 3h16v6H3zM3 13h16v6H3zM6 6h1M6 16h1' },
-  { label: 'Access', kinds: ['access'], icon: 'M11 2l7 3v6c0 4-3 7-7 9-4-2-7-5-7-9V5zM8 11l2 2 4-4' },
-{ label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
+  {
+    label: 'Access',
+    kinds: ['access'],
+    icon: 'M11 2l7 3v6c0 4-3 7-7 9-4-2-7-5-7-9V5zM8 11l2 2 4-4',
+  },
+  { label: 'Timeline', kinds: ['timeline'], icon: 'M2 11h4l3-7 4 14 3-7h4' },
 ];
 
 function RoutedPage() {
@@ -58,13 +68,15 @@ function RoutedPage() {
       return <PartitionPage topic={name} partition={Number(detail)} />;
     case 'groups':
       return name === '' ? <GroupsPage /> : <GroupPage group={name} />;
+    case 'transactions':
+      return name === '' ? <TransactionsPage /> : <TransactionPage id={name} />;
     case 'locks':
       return name === '' ? <LocksPage /> : <LockPage name={name} />;
     case 'brokers':
       return name === '' ? <BrokersPage /> : <BrokerPage id={Number(name)} />;
     case 'access':
-return <AccessPage />;
-case 'timeline':
+      return <AccessPage />;
+    case 'timeline':
       return <TimelinePage />;
     default:
       return (

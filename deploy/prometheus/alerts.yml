@@ -100,3 +100,17 @@ groups:
           severity: warning
         annotations:
           summary: "At the current rate, the log disk is full within four hours. See highwater_topic_size_bytes for the largest topics."
+      - alert: HighwaterTransactionStalled
+        expr: max(highwater_transaction_oldest_seconds) > 300
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction has held back committed reads for more than five minutes. Run highwater transaction list --unfinished."
+      - alert: HighwaterHangingTransactionResolved
+        expr: sum(increase(highwater_hanging_transactions_resolved_total[15m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A leader ended a transaction that no coordinator would have. Check the timeline for an unclean election, which can break atomicity."

@@ -322,3 +322,26 @@ export interface LocksResponse {
 export interface LockView extends Pick<LockRow, 'holder'> {
   readonly waiters: readonly LockClaimView[];
 }
+
+/** A transactional ID and its current or last transaction. */
+export interface TransactionRow {
+  readonly transactionalId: string;
+  readonly state: string;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly timeoutMs: number;
+  /** Set while the transaction is unfinished. */
+  readonly startedAtMs: number | undefined;
+}
+
+/** The response of `/api/transactions`: the first of `count` matching transactional IDs. */
+export interface TransactionsResponse {
+  readonly count: number;
+  readonly transactions: readonly TransactionRow[];
+}
+
+/** The response of `/api/transaction`. */
+export interface TransactionView extends TransactionRow {
+  readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
+  readonly groups: readonly string[];
+}

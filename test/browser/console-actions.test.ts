@@ -53,6 +53,20 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     return page;
   }
 
+  it('lists transactions, and aborts an open one', async () => {
+    await client.admin.createTopic({ name: 'ledger', partitions: 1 });
+    onTestFinished(() => client.admin.deleteTopic('ledger'));
+    const page = await open('transactions');
+    const stuck = client.producer({ transactionalId: 'bank/teller' }).transaction(async (tx) => {
+      await tx.send({ topic: 'ledger', value: '10' });
+      await page.getByRole('link', { name: 'bank/teller' }).click();
+      await expectText(page, 'main', /open.*Participants.*ledger\/0/);
+      await act(page, 'Abort transaction', {});
+    });
+    await expect(stuck).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
+    await expectText(page, 'main', 'No partition or group is waiting');
+  });
+
   it('lists locks, and releases one to its waiter', async () => {
     await using holder = await client.lock('jobs/indexer', { value: 'blue' });
     const waiter = client.lock(holder.name, { value: 'green' });

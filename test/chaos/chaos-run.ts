@@ -36,7 +36,7 @@ export interface ChaosOptions {
 
 export interface ChaosResult extends InjectionReport {
   readonly report: HistoryReport;
-  /** One line per optional workload. */
+  /** One entry per optional workload. */
   readonly summaries: readonly string[];
   /** Empty if the run passed. */
   readonly violations: readonly string[];

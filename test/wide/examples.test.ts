@@ -1,5 +1,6 @@
 /** Runs the programs in docs/examples and checks their output. */
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
@@ -15,6 +16,7 @@ it.each([
       '1 pen, 2 ink, 3 pad, 4 cup, 5 tea',
     ],
   ],
+  ['transactions.ts', ['aborted: Error: insufficient funds', 'alice paid 10', 'bob paid 3']],
   ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
   ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
   ['integrations/nestjs.ts', ['billed ann for 2 pen']],
@@ -100,3 +102,10 @@ function run(args: readonly string[]): Promise<{ code: number; out: string; err:
     );
   });
 }
+
+it('the transactions guide shows only code that its example runs', () => {
+  const guide = readFileSync(`${folder}../client/transactions.md`, 'utf8');
+  const example = readFileSync(`${folder}transactions.ts`, 'utf8');
+  expect.hasAssertions();
+  for (const [, snippet] of guide.matchAll(/```ts\n(.*?)```/gs)) expect(example).toContain(snippet);
+});

@@ -8,6 +8,8 @@ import type {
   LockView,
   ReassignmentView,
   SettingView,
+  TransactionRow,
+  TransactionView,
 } from '../../../proto/console/messages.ts';
 import type { Acl } from '../../../proto/model/acls.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
@@ -37,6 +39,11 @@ export interface ConsoleClient {
     addPartitions(name: string, partitions: number, options: ConsoleCallOptions): Promise<void>;
     deleteTopic(name: string, options: ConsoleCallOptions): Promise<void>;
     drain(node: number, options: ConsoleCallOptions & { undo?: boolean }): Promise<unknown>;
+  };
+  readonly transactions: {
+    list(options: ConsoleCallOptions): Promise<readonly TransactionRow[]>;
+    describe(transactionalId: string, options: ConsoleCallOptions): Promise<TransactionView>;
+    abort(transactionalId: string, options: ConsoleCallOptions): Promise<void>;
   };
   readonly locks: {
     list(

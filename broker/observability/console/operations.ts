@@ -23,6 +23,7 @@ import {
   readRecord,
 } from './record-pages.ts';
 import type { RequestFields } from './request-fields.ts';
+import { listTransactions } from './transaction-pages.ts';
 
 /** Resolves to the JSON response, or to a buffer for a download. */
 export type Operation = (
@@ -46,6 +47,9 @@ export const queries: Readonly<Record<string, Operation>> = {
   reassignments: ({ admin }, _fields, limits) => admin.reassignments(limits),
   group: async ({ groups }, fields, limits) =>
     toGroupView(await groups.describe(fields.required('group'), limits)),
+  transactions: listTransactions,
+  transaction: ({ transactions }, fields, limits) =>
+    transactions.describe(fields.required('id'), limits),
   locks: listLocks,
   lock: describeLock,
   value: async (client, fields, { signal }) =>
@@ -106,6 +110,8 @@ export const actions: Readonly<Record<string, Operation>> = {
   'preview-reset': resetGroup(true),
   'reset-group': resetGroup(false),
   'delete-group': ({ groups }, fields, limits) => groups.delete(fields.required('group'), limits),
+  'abort-transaction': ({ transactions }, fields, limits) =>
+    transactions.abort(fields.required('id'), limits),
   'release-lock': releaseLock,
   drain: ({ admin }, fields, limits) => admin.drain(fields.integer('node'), limits),
   'undo-drain': ({ admin }, fields, limits) =>

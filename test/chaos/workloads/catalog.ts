@@ -1,8 +1,12 @@
+import { startKafkaWorkload } from './kafka.ts';
 import { startLockWorkload } from './locks.ts';
 import type { StartWorkload, WorkloadContext, WorkloadReport } from './optional-workload.ts';
+import { startTransactionWorkload } from './transactions.ts';
 
 /** The optional workloads, keyed by their `--workloads` name. */
 export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {
+  kafka: startKafkaWorkload,
+  transactions: startTransactionWorkload,
   locks: startLockWorkload,
 };
 

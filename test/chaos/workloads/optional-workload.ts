@@ -1,6 +1,7 @@
-import type { Client } from '../../../client/index.ts';
-import type { ProcessCluster } from '../../support/process-cluster.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { Client, ReadRecord } from '../../../client/index.ts';
+import { ProcessCluster } from '../../support/process-cluster.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { replicationFactor } from '../faults/fault.ts';
 
 /** Starts a workload that runs beside the producers and readers, on topics of its own. */
 export type StartWorkload = (context: WorkloadContext) => Promise<RunningWorkload>;
@@ -19,7 +20,33 @@ export interface RunningWorkload {
 }
 
 export interface WorkloadReport {
-  /** One line of counts, which shows that the workload made progress. */
+  /** Counts that show that the workload made progress. */
   readonly summary: string;
   readonly violations: readonly string[];
+}
+
+/** Creates a topic with small segments, so that recovery crosses segment boundaries. */
+export async function createWorkloadTopic(
+  client: Client,
+  name: string,
+  partitions: number,
+): Promise<void> {
+  const config = { 'segment.bytes': String(128 * 1024) };
+  await client.admin.createTopic({ name, partitions, replicationFactor, config });
+}
+
+/** Reads all committed records. Waits for open transactions, and fails if one hangs. */
+export async function readFinalLog(client: Client, topic: string): Promise<ReadRecord[]> {
+  const signal = AbortSignal.timeout(120_000);
+  const log: ReadRecord[] = [];
+  for await (const record of client.reader({
+    topic,
+    from: 'earliest',
+    follow: false,
+    level: 'linearizable',
+    signal,
+  }))
+    log.push(record);
+  signal.throwIfAborted();
+  return log;
 }
