@@ -210,6 +210,7 @@ export class BrokerRole {
     server.sharePort(
       new KafkaListener({
         router: createKafkaRouter(api),
+        partitionCount: () => api.routing.partitionCount,
         admission: api.admission,
         logins: access.logins,
         policy,

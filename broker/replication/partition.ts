@@ -136,6 +136,7 @@ type ReadOnlyLog = Pick<
   | 'bytesBetween'
   | 'checkSequence'
   | 'checkAppend'
+  | 'hasCapacityFor'
   | 'hasSpaceFor'
   | 'lastStableOffset'
   | 'hasTransactions'

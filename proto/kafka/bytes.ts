@@ -8,6 +8,13 @@ import { createView } from '../records/byte-view.ts';
  */
 export const maxMessageElements = 250_000;
 
+/**
+ * V8 hashes a string of over 16,383 characters by its length alone, so a Map of many such keys takes
+ * quadratic time. The threshold leaves room for a prefix.
+ */
+const longStringBytes = 16_000;
+const maxLongStrings = 64;
+
 /** Below this size, copying a payload is cheaper than sending it as a separate chunk. */
 const minChunkBytes = 1024;
 const initialBlockBytes = 256;
@@ -20,11 +27,14 @@ export function malformed(reason: string): HighwaterError {
 /** A cursor over one frame. Throws INVALID_REQUEST instead of reading past its end. */
 export class MessageReader {
   readonly bytes: Buffer;
+  readonly #maxElements: number;
   #position = 0;
   #elementCount = 0;
+  #longStringCount = 0;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, maxElements = maxMessageElements) {
     this.bytes = bytes;
+    this.#maxElements = Math.min(maxElements, maxMessageElements);
   }
 
   get remaining(): number {
@@ -49,8 +59,10 @@ export class MessageReader {
     if (count > this.remaining)
       throw malformed(`a list has ${count} elements, but ${this.remaining} bytes remain`);
     this.#elementCount += count;
-    if (this.#elementCount > maxMessageElements)
-      throw malformed(`its lists have more than ${maxMessageElements} elements in total`);
+    if (this.#elementCount > this.#maxElements)
+      throw malformed(
+        `its lists have more than ${this.#maxElements} elements in total; split the request`,
+      );
   }
 
   int8(): number {
@@ -77,6 +89,10 @@ export class MessageReader {
   }
 
   text(length: number, encoding: 'utf8' | 'hex'): string {
+    if (length > longStringBytes && ++this.#longStringCount > maxLongStrings)
+      throw malformed(
+        `it has more than ${maxLongStrings} strings of over ${longStringBytes} bytes`,
+      );
     const start = this.advance(length);
     return this.bytes.toString(encoding, start, start + length);
   }

@@ -56,9 +56,7 @@ export const limits = {
   maxRpcOpenMs: 10_000,
   /** Client connections per remote address. Further connections are closed immediately. */
   maxRpcConnectionsPerAddress: 1024,
-  /**
-   * Time for a new connection to finish its TLS handshake or, in plaintext, send its first byte.
-   */
+  /** Time for a new connection to finish its TLS handshake or, in plaintext, to begin HTTP/2. */
   maxRpcHandshakeMs: 10_000,
   /** The interval between keepalive pings, and how long to wait for each acknowledgement. */
   rpcKeepaliveMs: 10_000,
@@ -88,6 +86,11 @@ export const limits = {
 
   // Kafka connections. They share the connection counts, message size and memory limits above.
 
+  /**
+   * List elements in a request. Each can block the event loop for 30 µs. Clients never split a request,
+   * so the limit grows with the cluster: one request can list every partition, each under its own topic.
+   */
+  maxKafkaRequestElements: { base: 25_000, perPartition: 2 },
   /** Produce requests in flight per connection, and their bytes. Above either, reading pauses. */
   maxKafkaPipelinedRequests: 1024,
   maxKafkaPipelinedBytes: 16 * MiB,

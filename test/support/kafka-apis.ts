@@ -6,7 +6,8 @@ import * as records from '../../proto/kafka/messages/records.ts';
 import * as security from '../../proto/kafka/messages/security.ts';
 import * as shareGroups from '../../proto/kafka/messages/share-groups.ts';
 import * as transactions from '../../proto/kafka/messages/transactions.ts';
-import type { FieldSpec, Fields, KafkaApi } from '../../proto/kafka/schema.ts';
+import { type FieldSpec, type Fields, type KafkaApi, zeroUuid } from '../../proto/kafka/schema.ts';
+import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 
 export const kafkaApis: readonly KafkaApi[] = [
   ...Object.values(admin),
@@ -41,7 +42,30 @@ const samples = {
   records: Buffer.from('records'),
 };
 
-export type PickValue = (kind: keyof typeof samples, name: string) => unknown;
+type PickValue = (kind: keyof typeof samples, name: string) => unknown;
+
+/** Picks extreme values, mixed with enough valid ones to get past a handler's first checks. */
+export function absurdValues(
+  random: { below(bound: number): number },
+  valid: { readonly topic: string; readonly topicId?: string },
+): PickValue {
+  const batch = new BatchBuilder({ maxBytes: 100 });
+  batch.append(1, null, null, []);
+  const values = {
+    bool: [true, false],
+    int8: [0, 1, 2, 4, -1, 127],
+    int16: [1, -1, -2, 32_767],
+    int32: [0, 0, 1, -1, 10_000, -(2 ** 31), 2 ** 31 - 1],
+    int64: [0, -1, -2, -100, Number.MAX_SAFE_INTEGER],
+    float64: [1, -1, Number.NaN],
+    uuid: [valid.topicId ?? zeroUuid, zeroUuid, 'ffffffff-ffff-ffff-ffff-ffffffffffff'],
+    string: [valid.topic, valid.topic, '', '1', '__proto__', '\0(', 'x'.repeat(32_767)],
+    bytes: [Buffer.alloc(0), Buffer.alloc(9, 0xff)],
+    records: [Buffer.alloc(0), Buffer.alloc(99, 0xff), batch.seal()],
+  };
+  return (kind, name) =>
+    name.endsWith('TimeoutMs') ? 6_000 : values[kind][random.below(values[kind].length)];
+}
 
 /** A message in which every field of the version is set, and every list has two elements. */
 export function sampleMessage(

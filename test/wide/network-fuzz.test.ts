@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { fuzzNetwork } from '../fuzz/network/network-fuzzer.ts';
 
-const kinds = 8;
+const kinds = 9;
 
 test('a node fuzzed on all ports stays ready, keeps its memory bounded and loses no record', async () => {
   const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000);

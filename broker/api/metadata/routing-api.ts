@@ -51,6 +51,10 @@ export class RoutingApi {
     this.#options = options;
   }
 
+  get partitionCount(): number {
+    return this.#options.metadata.image.partitionCount;
+  }
+
   /** Needs no permission, because every client must find the brokers. */
   cluster(): LiveCluster {
     const {

@@ -2,7 +2,7 @@
  * The write path. Each partition of a request is validated, appended and acknowledged
  * independently, and the response is ready when the last one completes. A producer's batches are
  * appended in arrival order: synchronously, unless one has to wait in the `ValidationQueue` for its
- * records to be decompressed, or at the `AppendGate` for a coordinator.
+ * records to be decompressed or for a busy log, or at the `AppendGate` for a coordinator.
  *
  * A write that awaits acknowledgement must not retain its request, whose decoded records can be
  * many times larger than their bytes. Closures created in one function share a V8 context, so
@@ -16,6 +16,7 @@ import { producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
@@ -88,6 +89,7 @@ interface AppendPlan {
   readonly acks: ProduceRequest['acks'];
   readonly usesTopicAcks: boolean;
   readonly resumesProducers: boolean;
+  readonly waitsForBusyLog: boolean;
   readonly deadlineMs: number;
   isOverloaded: boolean;
   readonly shouldCopy: boolean;
@@ -107,6 +109,9 @@ interface PlannedAppend extends AppendCandidate {
 }
 
 type CompleteWrite = (index: number, result: WriteResult) => void;
+
+/** What a write has to wait for: the worker's inspection, or a log that cannot take it yet. */
+type Obstacle = InspectionJob | { readonly busyReplica: Partition; readonly header: BatchHeader };
 
 const maxTimeoutMs = 120_000;
 const overloaded = {
@@ -230,6 +235,7 @@ export class ProduceApi {
       acks,
       usesTopicAcks: request.usesTopicAcks === true,
       resumesProducers: request.resumesProducers === true,
+      waitsForBusyLog: request.waitsForBusyLog === true,
       deadlineMs: this.#options.clock.now() + Math.min(request.timeoutMs, maxTimeoutMs),
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
@@ -241,21 +247,21 @@ export class ProduceApi {
       inspection: undefined,
     };
     if (this.#validationQueue.isWaiting(writer.connection)) return this.#defer(plan, request);
-    const job = this.#appendRemaining(plan, request);
-    if (job !== undefined) this.#defer(plan, request, job);
+    const obstacle = this.#appendRemaining(plan, request);
+    if (obstacle !== undefined) this.#defer(plan, request, obstacle);
   }
 
   /** Finishes a request asynchronously. After each wait, the write passes every check again. */
-  #defer(plan: AppendPlan, request: ProduceRequest, firstJob?: InspectionJob): void {
-    const { inspector, clock } = this.#options;
+  #defer(plan: AppendPlan, request: ProduceRequest, firstObstacle?: Obstacle): void {
+    const { clock } = this.#options;
     const giveUpMs = clock.now() + limits.maxValidationWaitMs;
     const finish = async (): Promise<void> => {
-      let job = firstJob;
+      let obstacle = firstObstacle;
       do {
-        if (clock.now() > giveUpMs) plan.isOverloaded = true;
-        else if (job !== undefined) plan.inspection = await inspector.inspectInWorker(job);
-        job = this.#appendRemaining(plan, request);
-      } while (job !== undefined);
+        if (clock.now() >= giveUpMs) plan.isOverloaded = true;
+        else if (obstacle !== undefined) await this.#waitFor(obstacle, plan, giveUpMs);
+        obstacle = this.#appendRemaining(plan, request);
+      } while (obstacle !== undefined);
     };
     if (this.#validationQueue.tryAdd(plan.writer.connection, estimateRequestBytes(request), finish))
       return;
@@ -263,11 +269,23 @@ export class ProduceApi {
     this.#appendRemaining(plan, request);
   }
 
-  /** Appends or rejects writes in order. Stops at one that needs the worker, and returns its job. */
+  async #waitFor(obstacle: Obstacle, plan: AppendPlan, giveUpMs: number): Promise<void> {
+    const { inspector, clock } = this.#options;
+    if ('busyReplica' in obstacle) {
+      const isFree = await waitUntil(() => !isBusy(obstacle.busyReplica, obstacle.header), {
+        clock,
+        deadlineMs: Math.min(plan.deadlineMs, giveUpMs),
+        pollMs: (elapsedMs) => 1 + elapsedMs / 8,
+      });
+      plan.isOverloaded = !isFree;
+    } else plan.inspection = await inspector.inspectInWorker(obstacle);
+  }
+
+  /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
   #appendRemaining(
     plan: AppendPlan,
     { partitions, payload }: ProduceRequest,
-  ): InspectionJob | undefined {
+  ): Obstacle | undefined {
     for (
       let write = partitions[plan.nextIndex];
       write !== undefined;
@@ -320,15 +338,15 @@ export class ProduceApi {
   }
 
   /**
-   * Validates one write and submits it. Returns the payload bytes that the log has kept so far, or the
-   * job that the worker must run first.
+   * Validates one write and submits it. Returns the payload bytes that the log has kept so far, or
+   * what the write must wait for first.
    */
   #append(
     plan: AppendPlan,
     hosted: HostedPartition,
     write: PartitionWrite,
     index: number,
-  ): number | Failure | InspectionJob {
+  ): number | Failure | Obstacle {
     const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
@@ -342,6 +360,8 @@ export class ProduceApi {
     if (sent.kind === 'error')
       return createFailure(sent.code, { message: sent.reason, outcome: 'not-written' });
     if (plan.isOverloaded) return rejectBatch(replica, sent, overloaded);
+    if (plan.waitsForBusyLog && isBusy(replica, sent))
+      return { busyReplica: replica, header: sent };
     const job = { bytes: batch, header: mayResume ? { ...sent, mayResume } : sent };
     const inspection = plan.inspection ?? inspector.tryInline(job);
     if (inspection === undefined) return job;
@@ -415,6 +435,15 @@ export class ProduceApi {
       complete(index, { topicId, partition, failure });
     };
   }
+}
+
+/** Whether a leader is still loading its producer state, or has too much data waiting for the disk. */
+function isBusy({ isLeader, log }: Partition, header: BatchHeader): boolean {
+  if (!isLeader) return false;
+  const verdict = log.checkSequence(header);
+  return (
+    verdict === undefined || (verdict.kind === 'fresh' && !log.hasCapacityFor(header.byteLength))
+  );
 }
 
 function toBatch(data: PartitionWrite['data'], shouldCopy: boolean, clock: Clock): Buffer {

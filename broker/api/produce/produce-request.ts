@@ -19,6 +19,11 @@ export interface ProduceRequest {
   readonly resumesProducers?: boolean;
   /** Set by a listener that waits for the quota with a `Throttle`, to keep its requests in order. */
   readonly hasPassedThrottle?: boolean;
+  /**
+   * Holds up the connection's writes while a log is busy, instead of failing them with OVERLOADED.
+   * Kafka has no such error, and its producers lose the records if they use `acks=0` or no retries.
+   */
+  readonly waitsForBusyLog?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
   /** The buffer that all encoded batches of this request are views of, for memory accounting. */

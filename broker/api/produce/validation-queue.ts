@@ -5,7 +5,7 @@ import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 
 /**
  * Keeps each connection's produce requests in order while one of them waits for a batch to be
- * validated on the worker thread. Other connections do not wait.
+ * validated on the worker thread, or for a busy log. Other connections do not wait.
  */
 export class ValidationQueue {
   readonly #budget = new MemoryBudget(limits.maxUnvalidatedBytes);

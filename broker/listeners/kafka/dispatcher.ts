@@ -14,6 +14,7 @@ import {
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
@@ -26,6 +27,8 @@ import type { SaslOptions } from './sasl-session.ts';
 export interface DispatcherOptions extends SaslOptions {
   readonly router: KafkaRouter;
   readonly logger: Logger;
+  /** The number of partitions in the cluster. */
+  readonly partitionCount: () => number;
 }
 
 interface DispatchedRequest {
@@ -69,10 +72,11 @@ export class Dispatcher {
   }
 
   dispatch(frame: Buffer): DispatchedRequest {
+    const { base, perPartition } = limits.maxKafkaRequestElements;
     const { sasl } = this.#peer;
     if (sasl.expectsBareFrame)
       return { decodedBytes: 0, response: sasl.respond(frame).then(bareFrame) };
-    const reader = new MessageReader(frame);
+    const reader = new MessageReader(frame, base + perPartition * this.#options.partitionCount());
     const header = readRequestHeader(reader);
     const { apiKey, version, correlationId } = header;
     const route = this.#options.router.find(apiKey);

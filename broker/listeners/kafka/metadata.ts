@@ -4,6 +4,7 @@ import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { metadataApi } from '../../../proto/kafka/messages/records.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { TopicImage } from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
@@ -14,8 +15,7 @@ import type { Resource } from '../../security/authorizer.ts';
 import { metadataError } from './errors.ts';
 import { operationBits } from './operations.ts';
 import { lookupError, toEndpoint, toKafkaTopicName, toTopicRef } from './partitions.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaRouter } from './router.ts';
 
 type Request = RequestOf<typeof metadataApi>;
 type Response = ResponseOf<typeof metadataApi>;
@@ -25,12 +25,14 @@ export function registerMetadata(router: KafkaRouter, api: BrokerApi): void {
   router.register(metadataApi, {
     handle: (context, request) => describe(api, context, request),
     fail: (error, request, { peer }) => {
-      if (request.topics?.length)
+      const cluster = api.routing.cluster();
+      if (request.topics?.length && cluster.brokers.length > 0)
         return {
-          ...clusterFields(api.routing.cluster()),
+          ...clusterFields(cluster),
           topics: requestedTopics(request).map((ref) => failedTopic(ref, errorToFailure(error))),
         };
-      // Without a topic to carry the error, a response would say that the cluster has none.
+      // A response would say that the cluster has no topics or no brokers. Closing the connection
+      // makes the client ask another broker.
       peer.close(`cannot serve metadata: ${error.message}`);
       return undefined;
     },
@@ -42,6 +44,8 @@ async function describe(
   context: KafkaContext,
   request: Request,
 ): Promise<Response> {
+  if (routing.cluster().brokers.length === 0)
+    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'this broker knows of no live broker yet');
   const wantsAll =
     request.topics === null || (context.version === 0 && request.topics.length === 0);
   const lookups = wantsAll

@@ -23,8 +23,7 @@ import {
   toPartitionRef,
   toTopicRef,
 } from './partitions.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext, type KafkaPeer } from './router.ts';
+import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
 import { producerError, toProducerIdentity } from './transactions.ts';
 
 type Request = RequestOf<typeof produceApi>;
@@ -121,6 +120,7 @@ function produce(
     usesTopicAcks: acks === 'leader',
     resumesProducers: true,
     hasPassedThrottle: true,
+    waitsForBusyLog: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
     partitions,
     payload: spanOfBatches(partitions),

@@ -13,7 +13,9 @@ import { HighwaterError } from '../../model/errors.ts';
 import { formatHostPort } from '../../model/host-port.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../clock.ts';
+import { Semaphore } from '../concurrency.ts';
 import { RateLimitedLogger } from '../rate-limited-logger.ts';
+import { yieldToEventLoop } from '../time-slicing.ts';
 import { type ConnectionLimits, limitConnections } from './connection-limits.ts';
 import {
   describeCertificateError,
@@ -26,7 +28,7 @@ interface PortAcceptorOptions extends Omit<ConnectionLimits, 'name'> {
   readonly clock: Clock;
   /** Undefined for plaintext. */
   readonly tls: ServerTls | undefined;
-  /** The time for a TLS handshake or, in plaintext, for the first byte. */
+  /** The time for a TLS handshake or, in plaintext, for an HTTP/2 client's first byte. */
   readonly handshakeMs: number;
   onHttp2(socket: Socket): void;
   onOtherProtocol(socket: Socket): void;
@@ -34,6 +36,8 @@ interface PortAcceptorOptions extends Omit<ConnectionLimits, 'name'> {
 
 /** HTTP/2 opens with "PRI". A Kafka frame that started with this byte would exceed 1 GB. */
 const http2FirstByte = 0x50;
+/** Fits the HTTP/2 preface and settings, but hardly any calls. */
+const maxPrefaceBytes = 128;
 
 export class PortAcceptor {
   readonly #options: PortAcceptorOptions;
@@ -41,6 +45,7 @@ export class PortAcceptor {
   readonly #tlsServer: TlsServer | undefined;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
+  readonly #largeOpenings = new Semaphore(1);
   #isUnreachable = false;
   #isStopping = false;
 
@@ -124,18 +129,35 @@ export class PortAcceptor {
     else this.#tlsServer.emit('connection', socket);
   }
 
+  /** An HTTP/2 client speaks at once, but a Kafka client may connect long before its first request. */
   #peek(socket: Socket): void {
-    const timer = this.#options.clock.after(this.#options.handshakeMs, () => socket.destroy());
-    socket.once('close', () => timer.cancel());
-    socket.once('data', (chunk: Buffer) => {
+    const onData = (chunk: Buffer): void => {
       timer.cancel();
       socket.pause().unshift(chunk);
-      this.#route(socket, chunk[0] === http2FirstByte);
+      const isHttp2 = chunk[0] === http2FirstByte;
+      if (isHttp2 && chunk.length > maxPrefaceBytes) this.#routeLargeOpening(socket);
+      else this.#route(socket, isHttp2);
+    };
+    const timer = this.#options.clock.after(this.#options.handshakeMs, () =>
+      this.#route(socket.off('data', onData), false),
+    );
+    socket.once('close', () => timer.cancel());
+    socket.once('data', onData);
+  }
+
+  /**
+   * Node starts every call in the bytes that were peeked at before flood protection can close the
+   * connection (rule F35), so only one such connection is passed on per tick.
+   */
+  #routeLargeOpening(socket: Socket): void {
+    void this.#largeOpenings.run(() => {
+      this.#route(socket, true);
+      return yieldToEventLoop(this.#options.clock);
     });
   }
 
   #route(socket: Socket, isHttp2: boolean): void {
-    if (this.#isStopping) socket.destroy();
+    if (this.#isStopping || socket.destroyed) socket.destroy();
     else if (isHttp2) this.#options.onHttp2(socket);
     else this.#options.onOtherProtocol(socket);
   }

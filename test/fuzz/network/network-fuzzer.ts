@@ -11,6 +11,7 @@ import { seededRandom } from '../random.ts';
 import type { Attack, TargetNode } from './attack.ts';
 import * as grpc from './grpc-attacks.ts';
 import * as http from './http-attacks.ts';
+import * as kafka from './kafka-attacks.ts';
 import * as peer from './peer-attacks.ts';
 
 export interface NetworkFuzzOptions {
@@ -34,6 +35,7 @@ const attacks: Readonly<Record<string, Attack>> = {
   'grpc-messages': grpc.messages,
   'http2-frames': grpc.frames,
   'http2-resets': grpc.resets,
+  'kafka-requests': kafka.requests,
   noise: grpc.noise,
   hellos: peer.hellos,
   'link-frames': peer.frames,

@@ -99,6 +99,12 @@ describe('Kafka codecs', () => {
     expect(() => decodeHex({ field }, hex, flexible)).toThrow(reason);
   });
 
+  it('limit the number of strings that are too long to hash', () => {
+    const fields = { names: array(string) };
+    const names = Array.from({ length: 65 }, () => 'x'.repeat(16_384));
+    expect(() => decodeHex(fields, encodeHex(fields, { names }))).toThrow('more than 64 strings');
+  });
+
   it('limit the elements of all lists together', () => {
     const fields = { lists: array(array(int8)) };
     const half = [...Buffer.alloc(maxMessageElements / 2)];

@@ -1,19 +1,25 @@
 import { describe, expect, it } from 'vitest';
 import { decodeResponse } from '../../../../proto/kafka/envelope.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
+import { describeLogDirsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
+import {
+  findCoordinatorApi,
+  joinGroupApi,
+  offsetCommitApi,
+  offsetFetchApi,
+} from '../../../../proto/kafka/messages/groups.ts';
 import {
   fetchApi,
   listOffsetsApi,
   metadataApi,
   produceApi,
 } from '../../../../proto/kafka/messages/records.ts';
-import { zeroUuid } from '../../../../proto/kafka/schema.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';
-import { kafkaApis, type PickValue, sampleMessage } from '../../../support/kafka-apis.ts';
+import { absurdValues, kafkaApis, sampleMessage } from '../../../support/kafka-apis.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 
@@ -88,6 +94,14 @@ describe('a Kafka connection', () => {
     expect((await run(latest)).topics[0]?.partitions[0]?.offset).toBe(2);
   });
 
+  it('slows down an acks=0 producer that outruns the disk, and drops none of its writes', async () => {
+    const { run, kafka, traffic } = await setUp();
+    const request = { ...write('t', 1_000_000), acks: 0 };
+    for (let count = 0; count < 50; count++) kafka.sendOnly(produceApi, 9, request);
+    await run(kafka.send(apiVersionsApi, 4, {}));
+    expect(traffic.producedRecords).toBe(50);
+  });
+
   it('is released at once when the client leaves during a long poll', async () => {
     const { world, time, node, kafka } = await setUp();
     const scrape = createScraper(world);
@@ -127,6 +141,47 @@ describe('a Kafka connection with bad input', () => {
     expect((await run(other.send(metadataApi, 12, {}))).brokers).toHaveLength(1);
   });
 
+  it('is closed if a request lists far more partitions than the cluster has', async () => {
+    const { run, kafka } = await setUp();
+    const list = (length: number) =>
+      run(
+        kafka.send(describeLogDirsApi, 2, {
+          topics: [{ topic: 't', partitions: Array.from({ length }, () => 0) }],
+        }),
+      );
+    await list(limits.maxKafkaRequestElements.base + 1);
+    await expect(list(2 * limits.maxKafkaRequestElements.base)).rejects.toMatchObject({
+      code: 'CONNECTION_LOST',
+    });
+  });
+
+  it('leaves a group log that loads again after extreme values were stored in it', async () => {
+    const { time, run, node, kafka, connect } = await setUp();
+    const max = 2 ** 31 - 1;
+    const stored = { committedOffset: Number.MAX_SAFE_INTEGER, committedLeaderEpoch: max };
+    await run(kafka.send(findCoordinatorApi, 0, { key: 'g' }));
+    await time.advance(1_000);
+    await run(
+      kafka.send(offsetCommitApi, 8, {
+        groupId: 'g',
+        topics: [{ name: 't', partitions: [stored] }],
+      }),
+    );
+    const join = {
+      groupId: 'g',
+      sessionTimeoutMs: 1_800_000,
+      rebalanceTimeoutMs: max,
+      protocolType: '__proto__',
+      protocols: [{}],
+    };
+    expect(await run(kafka.send(joinGroupApi, 3, join))).toMatchObject({ errorCode: 0 });
+    node.kill();
+    node.start();
+    await time.advance(10_000);
+    const { topics } = await run((await connect()).send(offsetFetchApi, 7, { groupId: 'g' }));
+    expect(topics).toMatchObject([{ partitions: [stored] }]);
+  });
+
   it('is not served while it reads no responses, and is closed if that lasts', async () => {
     const { time, run, kafka, traffic } = await setUp();
     await run(kafka.send(produceApi, 9, write('t', 600_000)));
@@ -156,20 +211,7 @@ describe('a Kafka connection with bad input', () => {
   it('breaks no handler with well-formed requests that have absurd values', async () => {
     const { world, run, kafka, connect, traffic, topicId } = await setUp();
     const random = new SeededRandom(Number(process.env['FUZZ_SEED'] ?? 1));
-    const values = {
-      bool: [true, false],
-      int8: [0, 1, 2, 4, -1, 127],
-      int16: [1, -1, -2, 32_767],
-      int32: [0, 0, 1, -1, 10_000, -(2 ** 31), 2 ** 31 - 1],
-      int64: [0, -1, -2, -100, Number.MAX_SAFE_INTEGER],
-      float64: [1, -1, Number.NaN],
-      uuid: [topicId, zeroUuid, 'ffffffff-ffff-ffff-ffff-ffffffffffff'],
-      string: ['t', 't', '', '1', '__proto__', '\0(', 'x'.repeat(32_767)],
-      bytes: [Buffer.alloc(0), Buffer.alloc(9, 0xff)],
-      records: [Buffer.alloc(0), Buffer.alloc(99, 0xff), batchOf(1)],
-    };
-    const pick: PickValue = (kind, name) =>
-      name.endsWith('TimeoutMs') ? 6_000 : values[kind][random.below(values[kind].length)];
+    const pick = absurdValues(random, { topic: 't', topicId });
     const { apiKeys } = await run(kafka.send(apiVersionsApi, 4, {}));
     // Deletions go last, so that the other requests can find the topic.
     const apis = kafkaApis

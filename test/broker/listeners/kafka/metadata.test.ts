@@ -27,6 +27,20 @@ describe('Metadata', () => {
     ]);
   });
 
+  it('closes the connection instead of describing an empty cluster while the broker starts', async () => {
+    const { run, connect, cluster, time } = await recordsFixture();
+    cluster.node(1)?.kill();
+    cluster.node(2)?.kill();
+    cluster.node(2)?.start();
+    await time.advance(1_000);
+    for (const topics of [null, [{ name: topic }]]) {
+      const kafka = await connect();
+      await expect(run(kafka.send(metadataApi, 12, { topics }))).rejects.toMatchObject({
+        code: 'CONNECTION_LOST',
+      });
+    }
+  });
+
   it('waits for the election instead of naming a leader that has just crashed', async () => {
     const { send, cluster } = await recordsFixture();
     cluster.node(2)?.kill();
