@@ -439,7 +439,7 @@ async function resetGroup(
       return { partition, start: await resolveStartInRange(target, reset.to) };
     }),
   );
-  const request = { group, generation: 0, partitions: [] };
+  const request = { group, generation: 0, partitions: [], allowUnstable: true };
   const { offsets } = await coordinator.call(
     groupService.fetchOffsets,
     request,

@@ -43,11 +43,13 @@ const fetchOffsetsTimeoutMs = 30_000;
 
 /**
  * Fetches the group's committed offsets for the given partitions, or all of them for an empty list.
+ * Waits for transactions that may change them, unless `allowUnstable` is set.
  */
 export async function fetchCommittedOffsets(
   coordinator: CoordinatorClient,
   identity: { readonly group: string; readonly generation: number },
   wanted: readonly { readonly topicId: TopicId; readonly partition: number }[],
+  { allowUnstable }: { readonly allowUnstable?: boolean } = {},
 ): Promise<readonly OffsetCommit[]> {
   const { group, generation } = identity;
   const partitions = wanted.map(({ topicId, partition }) => ({
@@ -58,7 +60,7 @@ export async function fetchCommittedOffsets(
   }));
   const { offsets } = await coordinator.call(
     groupService.fetchOffsets,
-    { group, generation, partitions },
+    { group, generation, partitions, allowUnstable },
     fetchOffsetsTimeoutMs,
   );
   return offsets;

@@ -80,8 +80,11 @@ export async function openPartitions(
     committed.has(partitionKey(assigned.topicId, assigned.partition)),
   );
   const needsAllCommits = !isAllCommitted && settings.from === 'latest';
+  // Only the notes are needed. In a busy group, some offset is always part of a transaction.
   const initialCount = parseInitialPartitionCounts(
-    needsAllCommits ? await fetchCommittedOffsets(coordinator, identity, []) : commits,
+    needsAllCommits
+      ? await fetchCommittedOffsets(coordinator, identity, [], { allowUnstable: true })
+      : commits,
   );
   const opened: { readonly assigned: AssignedPartition; readonly owned: OwnedPartition }[] = [];
   let failure: HighwaterError | undefined;

@@ -8,6 +8,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import type { ClientContext } from '../client-context.ts';
 import { resolveGuard } from '../lock/lock.ts';
+import { Session } from '../session.ts';
 import type { Tracing } from '../tracing.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
@@ -295,12 +296,15 @@ export class Producer implements AsyncDisposable {
       ...this.#options,
       acks: 'all',
       idempotent: true,
+      // Readers wait for their session's writes, so one inside the callback would wait forever.
+      session: new Session(),
       deliveryTimeoutMs: Math.min(deliveryTimeoutMs, transactionTimeoutMs),
     };
     return new TransactionManager(this.#context, {
       transactionalId,
       transactionTimeoutMs,
       deliveryTimeoutMs,
+      session: this.#options.session ?? this.#context.session,
       createWriter: (ids) => new Producer(this.#context, options, () => undefined, tracing, ids),
     });
   }

@@ -16,6 +16,7 @@ import { anonymousTransactionPrefix } from '../../proto/model/transactional-id.t
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CoordinatorClient } from '../connection/coordinator-client.ts';
+import type { Session } from '../session.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 import type { ProducerIdSource } from './producer-id-manager.ts';
 import { Transaction, type TransactionWriter } from './transaction.ts';
@@ -25,6 +26,8 @@ export interface TransactionManagerOptions {
   readonly transactionTimeoutMs: number;
   /** The time limit for initializing and for committing, including retries. */
   readonly deliveryTimeoutMs: number;
+  /** Learns of a transaction's writes when it commits. */
+  readonly session: Session;
   createWriter(ids: ProducerIdSource): WriterPipeline;
 }
 
@@ -120,7 +123,7 @@ export class TransactionManager {
       );
       throw asAborted(hasWritten ? await this.#abort(attempt.ref, cause) : cause);
     }
-    if (hasWritten) await this.#commit(attempt.ref);
+    if (hasWritten) await this.#commit(attempt);
     for (const changes of staged) changes.onCommitted();
     return result;
   }
@@ -149,7 +152,10 @@ export class TransactionManager {
     }
   }
 
-  async #commit(ref: TransactionRef): Promise<void> {
+  async #commit({ ref, partitions }: Attempt): Promise<void> {
+    for (const { topic, partition, writtenEnds } of partitions)
+      for (const end of writtenEnds.slice(-1))
+        this.#options.session.advance(topic.topicId, partition, end);
     try {
       await this.#end(ref, true, this.#options.deliveryTimeoutMs);
     } catch (caught) {

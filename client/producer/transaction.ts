@@ -2,7 +2,7 @@ import type { TransactionRef } from '../../proto/generated/highwater/v1/common.t
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { RecordFor, Topic, TypedRecord } from '../typed/topic.ts';
-import { invalidRequest } from '../validation.ts';
+import { findUnknownOption, invalidRequest } from '../validation.ts';
 import type { SentBatch } from './batch-waiters.ts';
 import type { SendOptions } from './producer-record.ts';
 import type { Receipt } from './receipt.ts';
@@ -50,9 +50,7 @@ export class Transaction {
     record: RecordFor<T>,
     options?: Pick<SendOptions, 'guard'>,
   ): Promise<Receipt> {
-    return this.#isSealed
-      ? Promise.reject(endedError())
-      : this.#track(this.#writer.send<T>(record, options));
+    return this.#write(options, () => this.#writer.send<T>(record, options));
   }
 
   /** Sends many records with one promise. Do not modify them until it settles. */
@@ -60,9 +58,7 @@ export class Transaction {
     records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
     options?: Pick<SendOptions, 'guard'>,
   ): Promise<SentBatch> {
-    return this.#isSealed
-      ? Promise.reject(endedError())
-      : this.#track(this.#writer.sendBatch<Topics>(records, options));
+    return this.#write(options, () => this.#writer.sendBatch<Topics>(records, options));
   }
 
   /**
@@ -103,6 +99,16 @@ export class Transaction {
     else for (const changes of this.#staged) void this.#track(changes.send(ref));
     await Promise.all(this.#pending);
     return [...this.#staged];
+  }
+
+  /** Refuses the producer's other options: `atomic` would commit in a transaction of its own. */
+  #write<Result>(
+    options: Pick<SendOptions, 'guard'> | undefined,
+    send: () => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#isSealed) return Promise.reject(endedError());
+    const error = options && findUnknownOption(options, { guard: true }, 'a send in a transaction');
+    return this.#track(error ? Promise.reject(error) : send());
   }
 
   #track<Result>(operation: Promise<Result>): Promise<Result> {

@@ -196,6 +196,8 @@ export const limits = {
   maxShardTransactionalIds: 20_000,
   /** Partitions and groups in one transaction. */
   maxTransactionParticipants: 10_000,
+  /** Partitions and groups in all unfinished transactions of one partition of `__transactions`. */
+  maxShardParticipants: 100_000,
   /** The batch header stores the producer epoch as a signed 16-bit integer. */
   maxProducerEpoch: 32_767,
   /** Nested messages in one decoded message, at any depth. More fails with INVALID_REQUEST. */

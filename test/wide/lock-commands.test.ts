@@ -61,6 +61,15 @@ describe('highwater lock', () => {
     expect(text).toContain('LOCK_LOST');
   });
 
+  it('run refuses Ctrl-Z, which would let the lock expire under the running command', async () => {
+    const holder = lock('run', 'd', '--', 'sh', '-c', 'echo started; sleep 200');
+    await holder.started;
+    holder.child.kill('SIGTSTP');
+    await once(holder.child.stderr, 'data');
+    holder.child.kill('SIGTERM');
+    expect((await holder.done).text).toContain('cannot suspend');
+  });
+
   it('run does not leave the command running if it is killed itself', async () => {
     const holder = lock('run', 'c', ...stubborn);
     await holder.started;

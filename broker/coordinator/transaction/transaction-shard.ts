@@ -73,7 +73,7 @@ interface Completion {
 type Decide = (state: TransactionState | undefined, context: TransitionContext) => Transition;
 
 const transactionStateMachine: StateMachine<Transactions, TransactionRecord> = {
-  initialState: () => ({ byId: new Map(), byWriter: new Map() }),
+  initialState: () => ({ byId: new Map(), byWriter: new Map(), participantCount: 0 }),
   replay: replayTransaction,
   encode: encodeTransactionRecord,
   decode: decodeTransactionRecord,
@@ -388,7 +388,11 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
 
   #context(): TransitionContext {
     const { clock, maxEpoch } = this.#options;
-    return { wallMs: Math.max(0, Math.floor(clock.wall())), maxEpoch };
+    return {
+      wallMs: Math.max(0, Math.floor(clock.wall())),
+      maxEpoch,
+      participantCount: this.state.participantCount,
+    };
   }
 }
 

@@ -26,7 +26,7 @@ export function registerGroupService(router: MethodRouter, { groups }: BrokerApi
     const offsets = await groups.fetchOffsets(context, {
       ...request,
       partitions,
-      requireStable: true,
+      requireStable: request.allowUnstable !== true,
     });
     const unstable = offsets.find(({ isUnstable }) => isUnstable);
     if (unstable === undefined) return { offsets };

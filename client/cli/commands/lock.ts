@@ -174,6 +174,8 @@ async function runWhileHeld(
     HIGHWATER_LOCK_NAME: lock.name,
     HIGHWATER_LOCK_TOKEN: String(lock.token),
   };
+  // Ctrl-Z would suspend the renewals but not the command, which is in another process group.
+  using _suspension = refuseSuspension(context);
   const child = spawn(program, args, { env, stdio: 'inherit', detached: true });
   await once(child, 'spawn');
   // A shell relays signals to the group, and kills it when its input ends. That also happens if
@@ -201,6 +203,13 @@ async function runWhileHeld(
   await watchdogClosed;
   if (!lock.isHeld) lock.signal.throwIfAborted();
   return child.exitCode ?? 128 + constants.signals[child.signalCode ?? 'SIGKILL'];
+}
+
+function refuseSuspension({ output }: CommandContext): Disposable {
+  const refuse = (): void =>
+    output.note('highwater lock run: cannot suspend while holding a lock; press Ctrl-C to stop');
+  process.on('SIGTSTP', refuse);
+  return { [Symbol.dispose]: () => void process.off('SIGTSTP', refuse) };
 }
 
 /** In milliseconds. An option that is not set means no limit. */

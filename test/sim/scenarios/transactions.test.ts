@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TransformHandler } from '../../../client/consumer/transform.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
+import type { SendBatchOptions } from '../../../client/producer/producer-record.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
@@ -57,6 +58,37 @@ describe('producer.transaction', () => {
       rejection(producer.sendBatch([...spread('z'), { topic: 'missing' }], { atomic: true })),
     );
     expect(await output()).toEqual(['a', 'b', 'c', 'd', 'e', 'plain']);
+  });
+
+  it('lets no atomic batch escape its abort', async () => {
+    const { client, run, output } = await startTransactionCluster();
+    const options: SendBatchOptions = { atomic: true };
+    const aborted = client.producer().transaction(async (tx) => {
+      await tx.sendBatch(spread('a', 'b'), options);
+      throw new Error('no funds');
+    });
+    const error = await run(aborted.catch((caught: unknown) => caught));
+    expect(await output()).toEqual([]);
+    expect(error).toMatchObject({ code: 'INVALID_REQUEST' });
+  });
+
+  it("makes its session's readers wait for it only once it commits", async () => {
+    const scenario = await startTransactionCluster();
+    const { client, run } = scenario;
+    const read = async () => {
+      const values: string[] = [];
+      for await (const { value } of client.reader({ topic: 'out', follow: false }))
+        values.push(String(value));
+      return values;
+    };
+    // Holds the last stable offset below the commit until it times out.
+    await leaveOpen(scenario, client.producer({ transactionTimeoutMs: 4_000 }), 'abandoned');
+    const readInside = client.producer({ transactionTimeoutMs: 2_000 }).transaction(async (tx) => {
+      await tx.sendBatch(spread('a'));
+      return read();
+    });
+    expect(await run(readInside)).toEqual([]);
+    expect(await run(read())).toEqual(['a']);
   });
 
   it("begins during its predecessor's markers without a retry (KAFKA-18575)", async () => {
@@ -199,6 +231,21 @@ describe('offsets in a transaction', () => {
     expect(await committed()).toBe(0n);
     await run(producer.transaction((tx) => tx.commitOffset(consumer, record)));
     expect(await committed()).toBe(1n);
+  });
+
+  it('do not keep the group from starting on other partitions while they are pending', async () => {
+    const { client, run, time } = await startTransactionCluster();
+    const [producer, consumer] = [client.producer(), client.consumer(options)];
+    await run(producer.send({ topic: 'in', partition: 0 }));
+    const record = await run(nextRecord(consumer[Symbol.asyncIterator]()));
+    void producer.transaction((tx) => {
+      tx.commitOffset(consumer, record);
+      tx.stage({ send: () => new Promise(() => undefined), onCommitted: () => undefined });
+    });
+    await time.advance(2_000);
+    const newcomer = client.consumer({ group: 'g', topics: ['out'], from: 'latest' });
+    await time.advance(2_000);
+    expect(newcomer.assignment).toHaveLength(3);
   });
 
   it('abort their transaction if the consumer has lost the partition', async () => {

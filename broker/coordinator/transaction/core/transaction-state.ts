@@ -75,13 +75,18 @@ export interface Transactions {
   readonly byId: Map<string, TransactionState>;
   /** Indexed by `writer`, because a partition's log has no transactional IDs. */
   readonly byWriter: Map<ProducerId, TransactionState>;
+  /** The total over all IDs, which dominates the memory use. */
+  participantCount: number;
 }
 
 export function replayTransaction(
-  { byId, byWriter }: Transactions,
+  transactions: Transactions,
   { transactionalId, state }: TransactionRecord,
 ): void {
+  const { byId, byWriter } = transactions;
   const before = byId.get(transactionalId);
+  transactions.participantCount +=
+    (state?.participants.length ?? 0) - (before?.participants.length ?? 0);
   if (before !== undefined) byWriter.delete(before.writer.producerId);
   if (state === undefined) {
     byId.delete(transactionalId);

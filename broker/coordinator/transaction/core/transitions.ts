@@ -25,6 +25,8 @@ import {
 export interface TransitionContext {
   readonly wallMs: number;
   readonly maxEpoch: number;
+  /** The participants of all unfinished transactions at this coordinator. */
+  readonly participantCount: number;
   /** An unused producer ID, supplied after a decision has asked for one. */
   readonly freshProducerId?: ProducerId | undefined;
 }
@@ -119,6 +121,11 @@ export function decideEnlist(
     return reject(
       'INVALID_REQUEST',
       `the transaction would span ${participants.length} partitions and groups; expected at most ${limits.maxTransactionParticipants}`,
+    );
+  if (context.participantCount + added.size > limits.maxShardParticipants)
+    return reject(
+      'OVERLOADED',
+      `the unfinished transactions at its coordinator already span ${context.participantCount} partitions and groups (limit ${limits.maxShardParticipants}); retry later`,
     );
   return accept({
     ...state,

@@ -587,6 +587,9 @@ export interface FetchOffsetsRequest {
   /** The minimum generation that the coordinator must have reached. This keeps a deposed coordinator
    * from returning stale offsets. */
   readonly generation: number;
+  /** Returns the last committed offsets even if an unfinished transaction may change them, instead of
+   * failing with UNSTABLE_OFFSETS. Never start consuming from such an offset. */
+  readonly allowUnstable?: boolean | undefined;
 }
 
 export const FetchOffsetsRequest = {
@@ -594,6 +597,7 @@ export const FetchOffsetsRequest = {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
     for (const item of message.partitions) TopicPartitions.write(item, writer.uint32(18).fork()).ldelim();
     if (message.generation !== 0) writeVarint64(writer.uint32(24), 'uint64', message.generation);
+    if (message.allowUnstable !== undefined) writer.uint32(32).bool(message.allowUnstable);
     return writer;
   },
   encode(message: FetchOffsetsRequest): readonly Uint8Array[] {
@@ -603,17 +607,19 @@ export const FetchOffsetsRequest = {
     let group_: string = '';
     const partitions_: TopicPartitions[] = [];
     let generation_: number = 0;
+    let allowUnstable_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = countValue(reader.string()); break;
         case 18: checkListLimit(partitions_.length, 'partitions', 100000); partitions_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         case 24: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
+        case 32: allowUnstable_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, partitions: partitions_, generation: generation_ };
+    return { group: group_, partitions: partitions_, generation: generation_, allowUnstable: allowUnstable_ };
   },
   decode(bytes: Uint8Array): FetchOffsetsRequest {
     return decodeMessage('FetchOffsetsRequest', bytes, (reader) => FetchOffsetsRequest.read(reader, reader.len));

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type {
-  Participant,
-  ProducerIdentity,
-  TransactionState,
+import {
+  type Participant,
+  type ProducerIdentity,
+  replayTransaction,
+  type TransactionState,
 } from '../../../../../broker/coordinator/transaction/core/transaction-state.ts';
 import {
   answerInquiry,
@@ -19,7 +20,7 @@ import { limits } from '../../../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../../../proto/model/transactional-id.ts';
 
-const context = { wallMs: 0, maxEpoch: 3, freshProducerId: producerId(2) };
+const context = { wallMs: 0, maxEpoch: 3, participantCount: 0, freshProducerId: producerId(2) };
 const participant = { kind: 'group', key: 'g' } as const;
 const identity = (id: number, epoch: number) => ({
   producerId: producerId(id),
@@ -79,6 +80,28 @@ describe('decideInit', () => {
 });
 
 describe('decideEnlist', () => {
+  it("refuses participants above the coordinator's total, until another transaction finishes", () => {
+    const shard = {
+      byId: new Map(),
+      byWriter: new Map(),
+      participantCount: limits.maxShardParticipants - 1,
+    };
+    const request = { ...fresh, participants: [participant], addsParticipant: true, revision: 1 };
+    const decide = () =>
+      decideEnlist(accepted(init()), request, {
+        ...context,
+        participantCount: shard.participantCount,
+      });
+    const other = openedBy(first);
+    replayTransaction(shard, { transactionalId: 'other', state: other });
+    expect(decide()).toMatchObject({ code: 'OVERLOADED' });
+    replayTransaction(shard, {
+      transactionalId: 'other',
+      state: finished(end(other, first, true)),
+    });
+    expect(decide().kind).toBe('accepted');
+  });
+
   it("waits for the previous transaction's markers, as does a new producer", () => {
     const ending = accepted(end(openedBy(first), first, true));
     expect([enlist(ending, ending.producer).kind, init(ending).kind]).toEqual([
@@ -124,7 +147,9 @@ describe('decideEnd', () => {
 
 describe('decideForcedAbort', () => {
   it('never hands out the epoch that fenced the last one (KAFKA-20090)', () => {
-    const state = finished(decideForcedAbort(openedBy(last), 1, { wallMs: 0, maxEpoch: 3 }));
+    const state = finished(
+      decideForcedAbort(openedBy(last), 1, { ...context, freshProducerId: undefined }),
+    );
     expect(enlist(state, identity(1, 3))).toMatchObject({ code: 'PRODUCER_FENCED' });
     for (const recovery of [end(state, last, false), init(state, last), init(state)])
       expect(accepted(recovery).producer).toEqual(fresh);
