@@ -230,7 +230,8 @@ export class BrokerRole {
       image: () => this.metadata.image,
       replicas: () => this.#replicaManager,
       watchImage: (listener) => this.metadata.watch(listener),
-      createTopic: (topic) => controller.createInternalTopic(topic),
+      createTopic: (topic) =>
+        controller.createInternalTopic(machine.resizeInternalTopic?.(topic) ?? topic),
     };
     this.#locks = createLockCoordinator({
       ...shared,

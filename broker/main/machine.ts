@@ -30,6 +30,7 @@ import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
 import { InspectionThread } from '../api/inspect/node/inspection-thread.ts';
+import type { InternalTopic } from '../coordinator/runtime/coordinator-runtime.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import type { Authenticator } from '../security/authenticator.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
@@ -85,6 +86,8 @@ export interface Machine {
   readonly hangingCheckMs?: number | undefined;
   /** Partitions processed per step when a broker is fenced or returns. */
   readonly partitionsAtOnce?: number | undefined;
+  /** Adjusts a coordinator's topic before it is created. Simulations make it smaller. */
+  readonly resizeInternalTopic?: ((topic: InternalTopic) => InternalTopic) | undefined;
   /** Flushes buffered log messages. */
   flushLog(): void;
 }

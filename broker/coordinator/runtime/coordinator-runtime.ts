@@ -113,6 +113,11 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
 
+  /** The number of shards in the whole cluster. */
+  get partitionCount(): number {
+    return this.#topic()?.partitions.size ?? this.#definition.topic.partitions;
+  }
+
   /**
    * Finds the broker that coordinates `key`. The cluster's first call creates the internal topic.
    */
@@ -217,7 +222,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   }
 
   #partitionOf(key: string): PartitionNumber {
-    return shardOfKey(key, this.#topic()?.partitions.size ?? this.#definition.topic.partitions);
+    return shardOfKey(key, this.partitionCount);
   }
 
   #leaderAddress(partition: PartitionNumber): CoordinatorAddress | undefined {

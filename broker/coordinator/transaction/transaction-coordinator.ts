@@ -10,7 +10,6 @@ import type {
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
@@ -183,7 +182,11 @@ export class TransactionCoordinator {
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .slice(0, pageSize)
       .map(([id, state]) => ({ ...toListing(id, state), partitions: [], groups: [] }));
-    return { transactions, hasMore: rest.length > pageSize, partitionCount: topic.partitions };
+    return {
+      transactions,
+      hasMore: rest.length > pageSize,
+      partitionCount: this.runtime.partitionCount,
+    };
   }
 
   #expireIds(): void {
@@ -196,13 +199,14 @@ export class TransactionCoordinator {
   /** A cluster that has never run a transaction needs no sweeps. */
   #startResolver(): HangingResolver | undefined {
     const { image, clock, hosts, hangingCheckMs = defaultHangingCheckMs } = this.#options;
-    if (topicNamed(image(), transactionsTopic) === undefined) return undefined;
+    const partitions = topicNamed(image(), transactionsTopic)?.partitions;
+    if (partitions === undefined) return undefined;
     return new HangingResolver({
       clock,
       hosts,
       guard: this.guard,
       intervalMs: hangingCheckMs,
-      coordinators: Array.from({ length: topic.partitions }, (_, index) => partitionNumber(index)),
+      coordinators: [...partitions.keys()],
       onResolved: (participant, marker) => this.#reportHanging(participant, marker),
     });
   }

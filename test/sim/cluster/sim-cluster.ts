@@ -14,6 +14,7 @@ import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/vi
 import type { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
+import { resizeInternalTopic } from './variants/small-coordinators.ts';
 
 const operator = { name: 'operator', roles: [parseRole('admin') ?? []].flat() };
 const tenant = { name: 'tenant', roles: [] };
@@ -63,6 +64,7 @@ export class SimCluster {
           metadataHistoryBytes: swarm.metadataHistoryBytes,
           maxProducerEpoch: swarm.transactions?.maxProducerEpoch,
           hangingCheckMs: swarm.transactions?.hangingCheckMs,
+          resizeInternalTopic: (topic) => resizeInternalTopic(topic, swarm.coordinators),
           groupBusyBytes: swarm.groupBusyBytes,
           partitionsAtOnce: swarm.partitionsAtOnce,
           authenticator: swarm.usesAcls ? simAuthenticator : undefined,

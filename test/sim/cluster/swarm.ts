@@ -75,6 +75,12 @@ export interface TransactionsPlan {
   readonly hangingCheckMs: number;
 }
 
+/** The size of each coordinator's internal topic. */
+export interface CoordinatorsPlan {
+  readonly partitions: number;
+  readonly segmentBytes: number;
+}
+
 export interface UncleanPlan {
   readonly rounds: number;
   /**
@@ -117,6 +123,7 @@ export interface ClusterSwarm extends ExtraPlans {
   /** During the faults, lagging replicas are elected uncleanly. */
   readonly unclean?: UncleanPlan;
   readonly transactions?: TransactionsPlan;
+  readonly coordinators?: CoordinatorsPlan;
   /** Records are deleted during the run, so log start offsets may differ between replicas. */
   readonly deletesRecords?: boolean;
   /** ACLs are enforced, and those of one tenant keep changing. */

@@ -5,6 +5,7 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import type { ClientRuntime } from '../../../../client/connection/connection-pool.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../../proto/metadata/topic-name.ts';
+import type { PartitionNumber } from '../../../../proto/model/ids.ts';
 import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
 import {
   Contender,
@@ -25,14 +26,16 @@ import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm } from '../swarm.ts';
+import { withSmallCoordinators } from './small-coordinators.ts';
 
 const auditMs = 120_000;
 
-export function withLocks(swarm: ClusterSwarm): ClusterSwarm {
+export function withLocks(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
   // S34 to S36 assume that committed records survive.
   const losesRecords =
     swarm.isOverBudget || swarm.unclean !== undefined || swarm.forgetsMs !== undefined;
-  return { ...swarm, usesLocks: !losesRecords };
+  if (losesRecords) return swarm;
+  return { ...withSmallCoordinators(swarm, random.fork('coordinators')), usesLocks: true };
 }
 
 export class SimLocks {
@@ -135,7 +138,7 @@ export class SimLocks {
     const { signal } = this.#stop;
     const random = this.#random.fork('transfers');
     const targets = [
-      { topic: locksTopic, partition: shardOfKey(contendedLock, lockShardCount) },
+      { topic: locksTopic, partition: this.#shard },
       { topic: guardedTopic, partition: 0 },
     ];
     while (!signal.aborted) {
@@ -148,9 +151,17 @@ export class SimLocks {
     await client.close();
   }
 
+  get #shard(): PartitionNumber {
+    return shardOfKey(
+      contendedLock,
+      this.#cluster.swarm.coordinators?.partitions ?? lockShardCount,
+    );
+  }
+
   get #coordinatorEpoch(): number {
-    const shard = shardOfKey(contendedLock, lockShardCount);
-    return topicNamed(this.#cluster.image, locksTopic)?.partitions.get(shard)?.leaderEpoch ?? 0;
+    return (
+      topicNamed(this.#cluster.image, locksTopic)?.partitions.get(this.#shard)?.leaderEpoch ?? 0
+    );
   }
 
   #connect(runtime: ClientRuntime): Promise<Client> {

@@ -3,6 +3,7 @@
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { ClusterSwarm } from '../swarm.ts';
+import { withSmallCoordinators } from './small-coordinators.ts';
 
 /** Transactions write to `events` and the compacted `table`. A transform copies `events` to `copies`. */
 export const transactionTopics = {
@@ -23,7 +24,7 @@ export function withTransactions(swarm: ClusterSwarm, random: SeededRandom): Clu
   const compacted = { ...config, 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' };
   const { events, table, copies } = transactionTopics;
   return {
-    ...swarm,
+    ...withSmallCoordinators(swarm, random.fork('coordinators')),
     settings: { 'cleaner-check-ms': '200', ...swarm.settings },
     transactions: {
       topics: [
