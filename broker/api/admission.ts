@@ -54,6 +54,7 @@ export const forwardingBroker: Principal = {
   host: '',
   roles: [],
   isSuperUser: true,
+  isExemptFromQuotas: true,
 };
 
 export class Admission {
@@ -112,7 +113,7 @@ export class Admission {
     connection,
     connectionClosed,
   }: Pick<IncomingRequest, 'credentials' | 'connection' | 'connectionClosed'>): Principal {
-    const principal = this.#access.authenticate(credentials, connection);
+    const principal = this.#access.authenticate(credentials, connection, connectionClosed);
     if (connectionClosed !== undefined) this.quotas.admitConnection(principal, connectionClosed);
     return principal;
   }

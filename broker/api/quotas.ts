@@ -86,8 +86,10 @@ class RateQuota {
   }
 
   /** Infinite without a quota. */
-  bytesPerSecond({ name }: Principal): number {
-    return limitOf(this.#options, name, this.#limit);
+  bytesPerSecond({ name, isExemptFromQuotas }: Principal): number {
+    return isExemptFromQuotas === true
+      ? Number.POSITIVE_INFINITY
+      : limitOf(this.#options, name, this.#limit);
   }
 
   charge(principal: Principal, bytes: number): void {

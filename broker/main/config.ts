@@ -71,7 +71,11 @@ function fromFile(path: string): ReadonlyMap<string, string> {
     parsed = JSON.parse(readFileSync(path, 'utf8').replace(/^\uFEFF/, ''));
   } catch (caught) {
     const reason = caught instanceof Error ? caught.message : String(caught);
-    throw new UsageError(`cannot read the configuration ${path}: ${reason}`);
+    // V8 quotes the text around a syntax error, which may be the super-user's password.
+    const quotesFile = caught instanceof SyntaxError && reason.includes('"');
+    throw new UsageError(
+      `cannot read the configuration ${path}: ${quotesFile ? 'it is not valid JSON; check that text values are in double quotes' : reason}`,
+    );
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new UsageError(`the configuration ${path} must be a JSON object of settings`);

@@ -128,6 +128,11 @@ export class ControllerRole {
     return this.#state.image;
   }
 
+  /** Calls `listener` after each change of `image`. */
+  watchImage(listener: () => void): void {
+    this.#state.watch({ onChange: listener, onRestored: listener });
+  }
+
   /** Why the controller is not ready, if it is not. Losing the quorum later does not count. */
   readiness(): string[] {
     if (this.#isStopping) return ['shutting down: transferring quorum leadership'];

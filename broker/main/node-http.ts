@@ -4,8 +4,10 @@ import { openClient } from '../../client/client.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import { withHeaders } from '../../proto/rpc/channel-headers.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import type { RpcConnector } from '../../proto/runtime/rpc.ts';
 import {
   parseBasicCredentials,
   parseBearerToken,
@@ -14,6 +16,7 @@ import { consoleAccess, metricsAccessCheck } from '../listeners/http/access.ts';
 import { serveConsole } from '../listeners/http/console-routes.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
 import { serveHealth, serveMetrics } from '../listeners/http/monitoring-routes.ts';
+import type { ConsoleUser } from '../observability/console/client-pool.ts';
 import {
   type ConsoleBackend,
   createConsoleBackend,
@@ -22,6 +25,7 @@ import { nodeMetrics } from '../observability/metrics/node-metrics.ts';
 import { createNodeView } from '../observability/node-view.ts';
 import type { NodeReadiness } from '../observability/readiness.ts';
 import type { AccessControl } from '../security/access-control.ts';
+import { onBehalfOfHeader } from '../security/authenticator.ts';
 import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';
 import { anonymousToken } from '../security/token-authenticator.ts';
 import type { BrokerRole } from './broker-role.ts';
@@ -96,14 +100,20 @@ export function consoleClientFactory(
   { clock, random }: Pick<Machine, 'clock' | 'random'>,
   allowPlaintextPassword = false,
 ) {
-  return (brokers: readonly string[], authorization?: string, certificates?: Certificates) => {
+  return (brokers: readonly string[], user?: ConsoleUser, certificates?: Certificates) => {
     const tls = certificates && { tls: () => internalClientTls(certificates) };
+    const authorization = user?.authorization;
+    const headers = user === undefined ? {} : { [onBehalfOfHeader]: user.host };
+    const connector: RpcConnector = new GrpcConnector({ clock, ...tls });
     return openClient(
       {
         clock,
         random,
         isEncrypted: tls !== undefined,
-        connector: new GrpcConnector({ clock, ...tls }),
+        connector: {
+          connect: (address, purpose) =>
+            withHeaders(connector.connect(address, purpose), () => headers),
+        },
       },
       {
         brokers,

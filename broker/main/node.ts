@@ -142,6 +142,8 @@ class NodeLifecycle {
     const clients = roles.includes('broker')
       ? await this.#openBroker(context, access, readiness)
       : undefined;
+    // A node without a broker still serves the web console, whose sessions must end on revocation.
+    if (this.#broker === undefined) this.#controller?.watchImage(() => access.onMetadataChanged());
     const peerPort = await endpoint.listen(peerListen.host, peerListen.port);
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
 

@@ -4,6 +4,7 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { canonicalIpAddress, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
 import { parseBasicCredentials } from '../../proto/security/authorization-header.ts';
@@ -12,6 +13,7 @@ import {
   type Authenticator,
   type Credentials,
   type Identity,
+  onBehalfOfHeader,
   openAuthenticator,
   type Principal,
   permissionsKey,
@@ -25,6 +27,11 @@ import { hasCertificateEntries, tokenAuthenticator } from './token-authenticator
 
 const maxRememberedLogins = 16_384;
 
+interface ConnectionLogin {
+  readonly identity: Identity;
+  readonly principal: Principal;
+}
+
 export class AccessControl {
   readonly authorizer: Authorizer;
   readonly audit: AuditLog;
@@ -32,10 +39,8 @@ export class AccessControl {
   readonly logins: LoginAuthenticator | undefined;
   readonly #authenticator: Authenticator;
   /** The last login on recent connections, oldest first. Clients repeat their credentials with every call. */
-  readonly #logins = new Map<
-    string,
-    { readonly identity: Identity; readonly principal: Principal }
-  >();
+  readonly #logins = new Map<string, ConnectionLogin>();
+  readonly #watchedConnections = new WeakSet<AbortSignal>();
 
   /** `image` must return `emptyImage` until the node has caught up with the metadata. */
   constructor(authenticator: Authenticator, image: () => MetadataImage, audit: AuditLog) {
@@ -70,11 +75,16 @@ export class AccessControl {
   }
 
   /** Identifies the client at the `host:port` of `connection`, or throws UNAUTHENTICATED. */
-  authenticate(credentials: Credentials, connection: string): Principal {
+  authenticate(credentials: Credentials, connection: string, closed?: AbortSignal): Principal {
     const identity = this.#identify(credentials, connection);
+    const claimedHost = credentials.headers[onBehalfOfHeader];
+    const onBehalfOf = claimedHost === undefined ? undefined : canonicalIpAddress(claimedHost);
+    if (closed !== undefined && !this.#watchedConnections.has(closed))
+      this.#forgetOnClose(connection, closed);
     const last = this.#logins.get(connection);
-    if (last?.identity === identity) return last.principal;
-    const principal = { ...identity, host: last?.principal.host ?? hostOf(connection) };
+    if (last?.identity === identity && last.principal.onBehalfOf === onBehalfOf)
+      return last.principal;
+    const principal = { ...identity, host: last?.principal.host ?? hostOf(connection), onBehalfOf };
     const mechanism = mechanismOf(credentials);
     if (mechanism !== undefined && identity.name !== last?.identity.name)
       this.audit.login(principal, mechanism);
@@ -94,6 +104,12 @@ export class AccessControl {
       unwatchCredentials?.();
       unwatchAcls();
     };
+  }
+
+  /** A later connection may have the same `host:port`, and its login must be audited too. */
+  #forgetOnClose(connection: string, closed: AbortSignal): void {
+    this.#watchedConnections.add(closed);
+    listenForAbort(closed, () => this.#logins.delete(connection));
   }
 
   #identify(credentials: Credentials, connection: string): Identity {
@@ -166,9 +182,14 @@ export function createAuthenticator(
   checkListenersAreProtected(config);
   const { tokensFile, requiresClientCertificates } = config;
   if (!config.requiresAuthentication) return openAuthenticator;
+  const { logger } = dependencies;
+  if (config.tlsCa === undefined && !isLoopback(config.peerListen.host))
+    logger.warn(
+      'peer-port-unprotected',
+      'Clients must sign in, but anyone who can reach peer-listen has full control of the cluster. Set tls-cert, tls-key and tls-ca, or restrict the port with a firewall.',
+    );
   if (tokensFile === undefined) return tokenAuthenticator('', false);
 
-  const { logger } = dependencies;
   const warnIfCertificatesIgnored = (text: string): void => {
     if (requiresClientCertificates || !hasCertificateEntries(text)) return;
     logger.warn(

@@ -17,6 +17,11 @@ const kinds = {
   denied: { perSecond: 200, message: 'A request was denied.' },
   change: { perSecond: 10_000, message: 'An administrative change was applied.' },
   'change-failed': { perSecond: 200, message: 'An administrative change failed.' },
+  // Not counted as a failure, or a client could hide a change by cancelling it among a few invalid ones.
+  'change-in-doubt': {
+    perSecond: 10_000,
+    message: 'An administrative change may have been applied.',
+  },
 } as const;
 
 type AuditKind = keyof typeof kinds;
@@ -78,33 +83,31 @@ export class AuditLog {
   }
 
   denial(
-    { name, host }: Principal,
+    { name, host, onBehalfOf }: Principal,
     denied: Pick<Acl, 'operation' | 'resourceType' | 'resourceName'>,
   ): void {
-    this.#write('denied', name, { principal: name, host, ...denied });
+    this.#write('denied', name, { principal: name, host, onBehalfOf, ...denied });
   }
 
   /** Runs an authorized change and records its outcome. Bytes in `request` are never logged. */
   async change<Result>(
-    { name, host }: Principal,
+    { name, host, onBehalfOf }: Principal,
     action: string,
     request: object,
     apply: () => Promise<Result>,
   ): Promise<Result> {
-    const fields = { principal: name, host, action };
+    const fields = { principal: name, host, onBehalfOf, action };
     try {
       const result = await apply();
       this.#write('change', name, { ...fields, request: summarize(request, maxRequestLength) });
       return result;
     } catch (caught) {
       const { code, mayHaveBeenApplied } = HighwaterError.from(caught);
-      // A client could otherwise hide the details of a change by cancelling its request.
       const maxLength = mayHaveBeenApplied ? maxRequestLength : maxFailedRequestLength;
-      this.#write('change-failed', name, {
+      this.#write(mayHaveBeenApplied ? 'change-in-doubt' : 'change-failed', name, {
         ...fields,
         request: summarize(request, maxLength),
         code,
-        mayHaveBeenApplied,
       });
       throw caught;
     }

@@ -15,7 +15,17 @@ export interface Identity {
 export interface Principal extends Identity {
   /** The client's IP address in canonical form. */
   readonly host: string;
+  /** The address in `onBehalfOfHeader`. ACLs must allow a request from both addresses. */
+  readonly onBehalfOf?: string | undefined;
+  /** Set if another broker has already charged the request to its client's quotas. */
+  readonly isExemptFromQuotas?: boolean;
 }
+
+/**
+ * The header in which the web console passes on a browser's IP address. It can only take rights
+ * away, so it is accepted from any client.
+ */
+export const onBehalfOfHeader = 'highwater-on-behalf-of';
 
 /** The request headers and the verified certificate subject that a client presented. */
 export interface Credentials extends Pick<RpcCallContext, 'headers' | 'certificateSubject'> {

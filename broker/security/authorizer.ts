@@ -6,7 +6,7 @@
  * so it rejects requests with a retriable error.
  */
 
-import { isSummarySubject } from '../../proto/console/event-subjects.ts';
+import { isSummarySubject, parseGroupSubject } from '../../proto/console/event-subjects.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import {
@@ -90,7 +90,7 @@ export class Authorizer {
     );
   }
 
-  /** Whether a cluster event names only topics that the principal may describe. */
+  /** Whether a cluster event names only topics and groups that the principal may describe. */
   maySeeEvent(
     principal: Principal,
     { kind, subject }: { readonly kind: string; readonly subject: string },
@@ -98,6 +98,9 @@ export class Authorizer {
     if (principal.isSuperUser === true) return true;
     if (isSummarySubject(subject))
       return this.#isLoaded && this.#index().allowsAll(principal, 'describe', 'topic');
+    const group = parseGroupSubject(subject);
+    if (group !== undefined)
+      return this.allows(principal, 'describe', { kind: 'group', name: group });
     const [name = '', partition] = subject.split('/');
     const isAboutTopic =
       partition !== undefined || kind.startsWith('topic-') || kind === 'partitions-added';

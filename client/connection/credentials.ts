@@ -5,8 +5,9 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
+import { withHeaders } from '../../proto/rpc/channel-headers.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
-import type { RpcConnector, RpcHeaders } from '../../proto/runtime/rpc.ts';
+import type { RpcConnector } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { formatBasicCredentials } from '../../proto/security/authorization-header.ts';
 import type { ClientLog } from '../client-log.ts';
@@ -111,17 +112,7 @@ export class ClientCredentials {
       connect: (address, purpose) => {
         const channel = observed.connect(address, purpose);
         if (this.#withholdsPassword(address)) return channel;
-        const sign = (headers?: RpcHeaders): RpcHeaders => ({
-          ...headers,
-          authorization: this.#header ?? '',
-        });
-        return {
-          ...channel,
-          unary: (method, request, options) =>
-            channel.unary(method, request, { ...options, headers: sign(options.headers) }),
-          stream: (method, handlers, options) =>
-            channel.stream(method, handlers, { headers: sign(options?.headers) }),
-        };
+        return withHeaders(channel, () => ({ authorization: this.#header ?? '' }));
       },
     };
   }

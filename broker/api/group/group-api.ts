@@ -187,7 +187,11 @@ export class GroupApi {
       // The last check and the write are in one tick, so no marker can come between them.
       while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
     }
-    const results = await this.#commit(context, request);
+    const commit = () => this.#commit(context, request);
+    // Only an administrator's reset has a request ID.
+    const results = await (request.requestId
+      ? this.#options.admission.audited(context, 'resetOffsets', request, commit)
+      : commit());
     if (results.every(({ failure }) => failure === undefined)) this.#completed.add(request);
     return results;
   }

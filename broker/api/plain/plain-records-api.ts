@@ -3,6 +3,7 @@
  *
  * A partition that another broker leads is authorized here, then forwarded by topic ID. The leader
  * serves it with `ProduceApi` or `FetchApi`, which never forward, so a request makes at most one hop.
+ * Quotas also apply here, because the leader does not learn who the client is.
  * A forwarded write is never retried, because plain records have no sequence numbers.
  *
  * As in `ProduceApi`, a pending write must not retain its request, so everything that waits for one
@@ -18,7 +19,12 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import { type FetchApi, type FetchRequest, unreadable } from '../fetch/fetch-api.ts';
+import {
+  type FetchApi,
+  type FetchRequest,
+  totalBatchBytes,
+  unreadable,
+} from '../fetch/fetch-api.ts';
 import {
   type PartitionData,
   partitionOverheadBytes,
@@ -34,7 +40,8 @@ import type {
   ProduceResponse,
   WriteResult,
 } from '../produce/produce-request.ts';
-import { createFailure, type Failure, type RequestContext } from '../request.ts';
+import { quotaBytes } from '../produce/produce-session.ts';
+import { createFailure, type Failure, type RequestContext, responseDeadline } from '../request.ts';
 import { type FetchedPartition, type PartitionRecords, RecordDecoder } from './record-decoder.ts';
 
 /** Sends authorized requests to other brokers. Results are in request order. */
@@ -89,6 +96,9 @@ export class PlainRecordsApi {
 
   /** Like `ProduceApi.produce`, but forwards plain records. Encoded batches are never forwarded. */
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
+    const { nodeId, produce } = this.#options;
+    if (produce.isThrottled(context, request))
+      return produce.waitForQuota(context, request).then((passed) => this.produce(context, passed));
     const routes = this.#route(
       context,
       'write',
@@ -99,14 +109,15 @@ export class PlainRecordsApi {
         (guard === undefined ||
           this.#options.admission.allows(context, 'write', { kind: 'lock', name: guard.name })),
     );
-    const { nodeId, produce, leaders } = this.#options;
     if (routes.size === 1 && routes.has(nodeId)) return produce.produce(context, request);
     const results = scatter(
       routes,
       (node, partitions) =>
         node === nodeId
-          ? produce.produce(context, { ...request, partitions }).then(resultsOf)
-          : leaders.produce(node, context, { ...request, partitions }),
+          ? produce
+              .produce(context, { ...request, partitions, hasPassedThrottle: true })
+              .then(resultsOf)
+          : this.#forwardWrite(node, context, { ...request, partitions }),
       failedWrite,
     );
     return toResponse(request.requestId, results);
@@ -134,11 +145,50 @@ export class PlainRecordsApi {
     }
   }
 
+  #forwardWrite(
+    leader: NodeId,
+    context: RequestContext,
+    request: ProduceRequest,
+  ): Promise<readonly WriteResult[]> {
+    const { admission, leaders } = this.#options;
+    admission.quotas.produce.charge(context.principal, quotaBytes(request));
+    return leaders.produce(leader, context, request);
+  }
+
+  async #forwardRead(
+    leader: NodeId,
+    context: RequestContext,
+    request: FetchRequest,
+  ): Promise<PartitionData[]> {
+    const { admission, leaders, clock } = this.#options;
+    const { principal } = context;
+    const quota = admission.quotas.fetch;
+    const heldBytes = partitionOverheadBytes * request.partitions.length;
+    if (
+      quota.delayMs(principal) > 0 &&
+      !(await quota.wait(context, heldBytes, responseDeadline(context, clock)))
+    )
+      throw new HighwaterError(
+        'OVERLOADED',
+        `principal "${principal.name}" is over its fetch quota, and the request cannot wait any longer; retry later`,
+      );
+    const maxBytes = Math.min(request.maxBytes, quota.bytesPerSecond(principal));
+    const results = await leaders.fetch(leader, context, { ...request, maxBytes });
+    quota.charge(principal, totalBatchBytes(results));
+    return results.map((result, index) => {
+      const read = request.partitions[index];
+      invariant(read !== undefined, 'every result has a read');
+      // The right to read may have been revoked during the wait.
+      const denial = admission.topicDenial(context, 'read', read);
+      return denial === undefined ? result : unreadable(read, denial);
+    });
+  }
+
   async #fetchRound(
     context: RequestContext,
     request: FetchRecordsRequest,
   ): Promise<FetchedPartition[]> {
-    const { nodeId, partitions: hosted, fetch, leaders } = this.#options;
+    const { nodeId, partitions: hosted, fetch } = this.#options;
     const routes = this.#route(
       context,
       'read',
@@ -157,7 +207,7 @@ export class PlainRecordsApi {
       (node, partitions) =>
         node === nodeId
           ? fetch.fetch(context, { ...settings, partitions })
-          : leaders.fetch(node, context, { ...settings, partitions }),
+          : this.#forwardRead(node, context, { ...settings, partitions }),
       (read) => (failure) => unreadable(read, { ...failure, maybeWritten: false }),
     );
     return request.partitions.map((read, index) => {

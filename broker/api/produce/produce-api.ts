@@ -63,7 +63,7 @@ import {
   estimateRequestBytes,
   type ProduceCallback,
   ProduceSession,
-  requestBytes,
+  quotaBytes,
 } from './produce-session.ts';
 import { ResumingProducers } from './resuming-producers.ts';
 import { ValidationQueue } from './validation-queue.ts';
@@ -146,11 +146,8 @@ export class ProduceApi {
   }
 
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {
-    if (
-      request.hasPassedThrottle !== true &&
-      this.#options.admission.quotas.produce.delayMs(context.principal) > 0
-    )
-      return this.#produceAfterDelay(context, request);
+    if (this.isThrottled(context, request))
+      return this.waitForQuota(context, request).then((passed) => this.produce(context, passed));
     const writer = this.#createWriter(context);
     return new Promise((resolve) => this.#produce(writer, request, resolve));
   }
@@ -198,10 +195,16 @@ export class ProduceApi {
     return { producerId: await this.#producerIds.next(), producerEpoch: producerEpoch(0) };
   }
 
-  async #produceAfterDelay(
-    context: RequestContext,
-    request: ProduceRequest,
-  ): Promise<ProduceResponse> {
+  /** Whether a unary request must go through `waitForQuota`. */
+  isThrottled({ principal }: RequestContext, request: ProduceRequest): boolean {
+    return (
+      request.hasPassedThrottle !== true &&
+      this.#options.admission.quotas.produce.delayMs(principal) > 0
+    );
+  }
+
+  /** Resolves to a copy of the request that is no longer throttled, or rejects with OVERLOADED. */
+  async waitForQuota(context: RequestContext, request: ProduceRequest): Promise<ProduceRequest> {
     const { admission, clock } = this.#options;
     if (
       await admission.quotas.produce.wait(
@@ -210,7 +213,7 @@ export class ProduceApi {
         responseDeadline(context, clock),
       )
     )
-      return this.produce(context, { ...request, hasPassedThrottle: true });
+      return { ...request, hasPassedThrottle: true };
     throw new HighwaterError(
       'OVERLOADED',
       `principal "${context.principal.name}" is over its produce quota, and the request cannot wait any longer; retry later`,
@@ -228,7 +231,7 @@ export class ProduceApi {
   #produce(writer: Writer, request: ProduceRequest, respond: ProduceCallback): void {
     const { requestId, acks, partitions } = request;
     if (partitions.length === 0) return respond({ requestId, partitions: [] });
-    this.#options.admission.quotas.produce.charge(writer.principal, requestBytes(request, 0));
+    this.#options.admission.quotas.produce.charge(writer.principal, quotaBytes(request));
     const complete = this.#collectResults(writer, requestId, partitions.length, respond);
     const plan: AppendPlan = {
       writer,

@@ -11,6 +11,8 @@ type Produce = (request: ProduceRequest, respond: ProduceCallback) => void;
 const maxPendingBytes = 16 * 1024 * 1024;
 /** The approximate heap overhead of one decoded object. */
 const objectBytes = 128;
+/** The approximate framing of one record in a batch, so that empty plain records are not free. */
+const framingBytes = 8;
 
 /**
  * Flow control for a stream of produce requests. The stream is paused while it has too many
@@ -112,11 +114,13 @@ export function estimateRequestBytes(request: ProduceRequest): number {
   return requestBytes(request, objectBytes);
 }
 
+/** What a request counts towards its principal's produce quota. */
+export function quotaBytes(request: ProduceRequest): number {
+  return requestBytes(request, framingBytes);
+}
+
 /** The size of a request's records, plus `bytesPerObject` for each decoded object. */
-export function requestBytes(
-  { partitions, payload }: ProduceRequest,
-  bytesPerObject: number,
-): number {
+function requestBytes({ partitions, payload }: ProduceRequest, bytesPerObject: number): number {
   let bytes = payload.length + bytesPerObject * (1 + partitions.length);
   for (const { data } of partitions) {
     if (!('records' in data)) continue;

@@ -6,6 +6,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
+import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
@@ -26,13 +27,15 @@ import {
   participantPartition,
   partitionParticipant,
 } from '../../coordinator/transaction/participant-host.ts';
-import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
-import {
-  type TransactionPage,
-  type TransactionPageRequest,
+import type {
+  TransactionCoordinator,
+  TransactionPage,
+  TransactionPageRequest,
 } from '../../coordinator/transaction/transaction-coordinator.ts';
-import type { TransactionShard } from '../../coordinator/transaction/transaction-shard.ts';
-import { transactionalIdError } from '../../coordinator/transaction/transaction-shard.ts';
+import {
+  type TransactionShard,
+  transactionalIdError,
+} from '../../coordinator/transaction/transaction-shard.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName } from '../admission.ts';
@@ -276,8 +279,17 @@ export class TransactionApi {
       : guard.verify(participant, claim).then(() => undefined);
   }
 
-  #maySee(context: RequestContext, name: string): boolean {
-    return this.#options.admission.allows(context, 'describe', { kind: 'transactional-id', name });
+  /**
+   * Principals share the ACL for generated IDs, so only secrecy keeps them from ending each other's
+   * transactions. Listing such an ID therefore also takes the right to describe `*`.
+   */
+  #maySee(context: RequestContext, transactionalId: string): boolean {
+    const mayDescribe = (name: string): boolean =>
+      this.#options.admission.allows(context, 'describe', { kind: 'transactional-id', name });
+    return (
+      mayDescribe(transactionalId) &&
+      (!transactionalId.startsWith(anonymousTransactionPrefix) || mayDescribe('*'))
+    );
   }
 
   async #add(

@@ -54,8 +54,8 @@ export class ParticipantGuard {
   }
 
   /** Whether the participant may accept a write in this same tick. If not, call `verify`. */
-  admits(participant: Participant, writer: ProducerIdentity): boolean {
-    return this.#slot(participant, writer).admission.admits(writer.producerEpoch);
+  admits(participant: Participant, claim: TransactionClaim): boolean {
+    return this.#slot(participant, claim).admission.admits(claim);
   }
 
   /** Asks the coordinator to admit a transaction. Check `admits` again afterwards. */
@@ -80,10 +80,10 @@ export class ParticipantGuard {
         { timeoutMs: transactionCallTimeoutMs },
       ));
     } finally {
-      admission.endVerification(claim.producerEpoch, number);
+      admission.endVerification(claim, number);
       save();
     }
-    if (!admission.admits(claim.producerEpoch)) throw overtaken();
+    if (!admission.admits(claim)) throw overtaken();
   }
 
   /** Asks the coordinator of one `__transactions` partition about a participant's writes. */

@@ -3,6 +3,7 @@
  * partitions and for the offsets of groups.
  */
 
+import { groupSubject } from '../../../proto/console/event-subjects.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -153,6 +154,6 @@ export function groupHost(groups: GroupCoordinator, image: () => MetadataImage):
           for (const pending of pendingOffsets.values())
             yield [group, { ...pending.writer, token: pending }];
     },
-    describe: (group) => `group ${group}`,
+    describe: groupSubject,
   };
 }

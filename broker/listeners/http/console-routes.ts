@@ -79,7 +79,8 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
         sendJsonError(response, caught);
       }
     });
-  const clientFor = ({ headers }: IncomingMessage) => clients.get(headers.authorization);
+  const clientFor = ({ headers: { authorization } }: IncomingMessage, { name, host }: Principal) =>
+    clients.get(authorization === undefined ? undefined : { name, host, authorization });
   const readRecords = createRecordPageReader(clock);
   const readGroupsJson = createGroupsReader(clock);
   const handlerFor = operationHandlers(clock, clientFor);
@@ -89,11 +90,11 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
 
   for (const [name, query] of Object.entries(queries)) apiRoute(`/api/${name}`, handlerFor(query));
   for (const [name, action] of Object.entries(actions))
-    apiRoute(actionsPath + name, (request, response) => {
+    apiRoute(actionsPath + name, (request, response, principal) => {
       requireSameOrigin(request);
       const reason = readOnlyReason(config, verifiedSubject(request));
       if (reason !== undefined) throw new HighwaterError('PERMISSION_DENIED', reason);
-      return handlerFor(action)(request, response);
+      return handlerFor(action)(request, response, principal);
     });
   apiRoute('/api/session', (request, response, principal) =>
     sendJson(response, 200, {
@@ -107,16 +108,16 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
   apiRoute('/api/live', (request, response, principal) =>
     streamFeed(options, principal, request, response),
   );
-  apiRoute('/api/records', async (request, response) => {
+  apiRoute('/api/records', async (request, response, principal) => {
     const signal = closeSignal(response);
-    const client = await clientFor(request);
+    const client = await clientFor(request, principal);
     const query = parseRecordsQuery(queryParams(request));
     sendJson(response, 200, await readRecords(client, query, signal));
   });
-  apiRoute('/api/groups', async (request, response) => {
-    if (queryParams(request).has('filter')) return findGroups(request, response);
+  apiRoute('/api/groups', async (request, response, principal) => {
+    if (queryParams(request).has('filter')) return findGroups(request, response, principal);
     const signal = closeSignal(response);
-    sendJsonBytes(response, 200, await readGroupsJson(await clientFor(request), signal));
+    sendJsonBytes(response, 200, await readGroupsJson(await clientFor(request, principal), signal));
   });
   // A node offers no fault injection. The proxy of `highwater dev` serves this route instead.
   apiRoute('/api/controls', (_request, response) => sendJson(response, 200, { nodes: [] }));
@@ -125,10 +126,10 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
 /** Turns operations into handlers that share one limit on requests in flight. */
 function operationHandlers(
   clock: Clock,
-  clientFor: (request: IncomingMessage) => Promise<ConsoleClient>,
-): (operation: Operation) => HttpHandler {
+  clientFor: (request: IncomingMessage, principal: Principal) => Promise<ConsoleClient>,
+): (operation: Operation) => ApiHandler {
   let inFlight = 0;
-  return (operation) => async (request, response) => {
+  return (operation) => async (request, response, principal) => {
     if (inFlight >= maxOperations)
       throw new HighwaterError(
         'OVERLOADED',
@@ -142,7 +143,7 @@ function operationHandlers(
     try {
       const isAction = request.method === 'POST';
       const fields = new RequestFields(isAction ? await readForm(request) : queryParams(request));
-      const result = await operation(await clientFor(request), fields, {
+      const result = await operation(await clientFor(request, principal), fields, {
         timeoutMs: operationTimeoutMs,
         signal: cancel.signal,
       });

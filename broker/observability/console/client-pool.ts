@@ -7,24 +7,33 @@ import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { Certificates, NodeCertificates } from '../../security/certificates.ts';
 import type { ConsoleClient } from './console-client.ts';
 
+/** The user behind a browser. */
+export interface ConsoleUser {
+  readonly name: string;
+  /** The browser's IP address. */
+  readonly host: string;
+  /** The `authorization` header with which the user signed in. */
+  readonly authorization: string;
+}
+
 export interface ClientPoolOptions<Client> {
   readonly clock: Clock;
   /** Undefined if TLS is off. */
   readonly certificates: NodeCertificates | undefined;
-  connect(
-    authorization: string | undefined,
-    certificates: Certificates | undefined,
-  ): Promise<Client>;
+  connect(user: ConsoleUser | undefined, certificates: Certificates | undefined): Promise<Client>;
 }
 
 interface Entry<Client> {
   readonly client: Promise<Client>;
+  readonly userName: string | undefined;
   /** A client reconnects with the certificates it was opened with, so a reload must replace it. */
   readonly certificates: Certificates | undefined;
   idleTimer: Timer;
 }
 
-const maxClients = 8;
+const maxClients = 32;
+/** One user can have any number of tokens and addresses, and must not lock out the others. */
+const maxClientsPerUser = 8;
 const idleMs = 60_000;
 
 export class ClientPool<Client extends ConsoleClient = ConsoleClient> {
@@ -36,22 +45,24 @@ export class ClientPool<Client extends ConsoleClient = ConsoleClient> {
     this.#options = options;
   }
 
-  /** Returns a connected client that signs in with the credentials in an `authorization` header. */
-  async get(authorization: string | undefined): Promise<Client> {
+  /** Returns a connected client that acts as the user, who is undefined if nobody signed in. */
+  async get(user: ConsoleUser | undefined): Promise<Client> {
     // Requests still arrive during shutdown, and a leaked client would keep the process alive.
     if (this.#isClosed) throw new HighwaterError('CLOSED', 'this node is shutting down');
-    const key = authorization ?? '';
+    const key = user === undefined ? '' : `${user.host} ${user.authorization}`;
     const certificates = this.#options.certificates?.current;
     if (this.#entries.get(key)?.certificates !== certificates) void this.#evict(key);
     let entry = this.#entries.get(key);
     if (entry === undefined) {
-      if (this.#entries.size >= maxClients)
+      const userName = user?.name;
+      const own = [...this.#entries.values()].filter((other) => other.userName === userName);
+      if (this.#entries.size >= maxClients || own.length >= maxClientsPerUser)
         throw new HighwaterError(
           'OVERLOADED',
-          `the web console supports at most ${maxClients} different users at a time`,
+          `the web console supports at most ${maxClients} sessions at a time, and ${maxClientsPerUser} per user; try again in a minute`,
         );
-      const client = this.#options.connect(authorization, certificates);
-      entry = { client, certificates, idleTimer: this.#startIdleTimer(key) };
+      const client = this.#options.connect(user, certificates);
+      entry = { client, userName, certificates, idleTimer: this.#startIdleTimer(key) };
       this.#entries.set(key, entry);
     } else {
       entry.idleTimer.cancel();

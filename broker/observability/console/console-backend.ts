@@ -7,7 +7,7 @@ import { ControllerLinks } from '../../cluster/controller-links.ts';
 import type { Certificates, NodeCertificates } from '../../security/certificates.ts';
 import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import type { ClusterStatus, NodeView } from '../node-view.ts';
-import { ClientPool } from './client-pool.ts';
+import { ClientPool, type ConsoleUser } from './client-pool.ts';
 import type { ConsoleClient } from './console-client.ts';
 import { EventFollower } from './event-follower.ts';
 import { LiveFeed } from './live-feed.ts';
@@ -24,7 +24,7 @@ export interface ConsoleBackendOptions {
   readonly address: string;
   connect(
     brokers: readonly string[],
-    authorization?: string,
+    user?: ConsoleUser,
     certificates?: Certificates,
   ): Promise<ConsoleClient>;
 }
@@ -78,8 +78,7 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
   const clients = new ClientPool({
     clock,
     certificates,
-    connect: (authorization, current) =>
-      options.connect(bootstrapBrokers(node), authorization, current),
+    connect: (user, current) => options.connect(bootstrapBrokers(node), user, current),
   });
   return {
     feed,

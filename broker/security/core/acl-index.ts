@@ -133,6 +133,8 @@ export function parseRole(text: string): Role | undefined {
 interface Subject {
   readonly name: string;
   readonly host: string;
+  /** A second address from which the request must be allowed. */
+  readonly onBehalfOf?: string | undefined;
   readonly roles: readonly Role[];
 }
 
@@ -153,11 +155,12 @@ export class AclIndex {
   }
 
   allows(subject: Subject, operation: AclOperation, type: ResourceType, name: string): boolean {
-    let mask =
-      this.#mask(subject.name, subject.host, type, name) |
-      this.#mask('*', subject.host, type, name);
-    for (const role of subject.roles) mask |= role.rules.mask(type, name);
-    return permits(mask, operation);
+    const { host, onBehalfOf } = subject;
+    return (
+      permits(this.#maskFrom(subject, host, type, name), operation) &&
+      (onBehalfOf === undefined ||
+        permits(this.#maskFrom(subject, onBehalfOf, type, name), operation))
+    );
   }
 
   /** Whether the operation is allowed on at least one name of this type. */
@@ -178,14 +181,21 @@ export class AclIndex {
     return this.#ruleSetsOf(subject).length > 0;
   }
 
+  #maskFrom(subject: Subject, host: string, type: ResourceType, name: string): number {
+    let mask = this.#mask(subject.name, host, type, name) | this.#mask('*', host, type, name);
+    for (const role of subject.roles) mask |= role.rules.mask(type, name);
+    return mask;
+  }
+
   #mask(principal: string, host: string, type: ResourceType, name: string): number {
     const byHost = this.#ruleSets.get(principal);
     return (byHost?.get(host)?.mask(type, name) ?? 0) | (byHost?.get('*')?.mask(type, name) ?? 0);
   }
 
-  #ruleSetsOf({ name, host }: Subject): RuleSet[] {
+  #ruleSetsOf({ name, host, onBehalfOf = host }: Subject): RuleSet[] {
+    const hosts = [...new Set([host, onBehalfOf, '*'])];
     return [name, '*'].flatMap((principal) =>
-      [host, '*'].flatMap((from) => this.#ruleSets.get(principal)?.get(from) ?? []),
+      hosts.flatMap((from) => this.#ruleSets.get(principal)?.get(from) ?? []),
     );
   }
 

@@ -18,6 +18,8 @@ export const loginLimits = {
   maxSecretLength: 16 * 1024,
 } as const;
 const busyMsPerSecond = 500;
+/** Charged on top of a failed check, so that a flood gets far less time than a wave of real logins. */
+const failurePenaltyMs = 10;
 
 export class LoginQueue {
   readonly #clock: Clock;
@@ -70,6 +72,9 @@ export class LoginQueue {
     const startMs = this.#clock.now();
     try {
       return await check();
+    } catch (caught) {
+      this.#busyTime.consume(failurePenaltyMs);
+      throw caught;
     } finally {
       this.#busyTime.consume(this.#clock.now() - startMs);
     }

@@ -23,6 +23,12 @@ interface OidcOptions {
   onKeysLoaded(): void;
 }
 
+interface KeySet {
+  readonly find: JWTVerifyGetKey;
+  /** Maps each public key to its ID. A provider may omit IDs, or reuse one for a new key. */
+  readonly ids: ReadonlyMap<string, string | undefined>;
+}
+
 /** Anyone can send a token with an unknown key ID, and each one asks for a download. */
 const minDownloadIntervalMs = 1_000;
 const downloadTimeoutMs = 3_000;
@@ -37,9 +43,7 @@ export function isJwt(token: string): boolean {
 export class OidcVerifier {
   readonly #options: OidcOptions;
   readonly #logger: RateLimitedLogger;
-  #keys:
-    | { readonly ids: ReadonlySet<string | undefined>; readonly find: JWTVerifyGetKey }
-    | undefined;
+  #keys: KeySet | undefined;
   #refreshing: Promise<boolean> | undefined;
   #nextDownloadAtMs = Number.NEGATIVE_INFINITY;
 
@@ -82,7 +86,7 @@ export class OidcVerifier {
       const keySet = await downloadKeySet(config.jwksUrl);
       this.#keys = {
         find: createLocalJWKSet(keySet),
-        ids: new Set(keySet.keys.map(({ kid }) => kid)),
+        ids: new Map(keySet.keys.map(({ kid, n, x }) => [`${kid} ${n ?? x}`, kid])),
       };
     } catch (caught) {
       const detail = String(caught instanceof Error ? (caught.cause ?? caught) : caught);
@@ -99,10 +103,11 @@ export class OidcVerifier {
 
   /** Resolves to undefined if the token's key is unknown. */
   async #check(token: string): Promise<Login | undefined> {
-    if (this.#keys === undefined) return undefined;
+    const keys = this.#keys;
+    if (keys === undefined) return undefined;
     const { jwtVerify, errors } = await import('jose');
     const { issuer, audience, algorithms } = this.#options.config;
-    const verified = await jwtVerify(token, this.#keys.find, {
+    const verified = await jwtVerify(token, keys.find, {
       issuer,
       audience,
       algorithms,
@@ -116,10 +121,16 @@ export class OidcVerifier {
       if (caught instanceof errors.JWTClaimValidationFailed) throw invalidClaim(caught.claim);
       throw invalidToken(`it has no valid ${algorithms.join(' or ')} signature`);
     });
-    return verified && this.#toLogin(verified.payload, verified.protectedHeader.kid);
+    if (verified === undefined) return undefined;
+    const { kid } = verified.protectedHeader;
+    const signers = [...keys.ids].flatMap(([key, id]) =>
+      kid === undefined || id === kid ? key : [],
+    );
+    return this.#toLogin(verified.payload, signers);
   }
 
-  #toLogin(claims: JWTPayload, keyId: string | undefined): Login {
+  /** `signers` are the keys that may have signed the token. It is checked again if any is withdrawn. */
+  #toLogin(claims: JWTPayload, signers: readonly string[]): Login {
     const { clock, config } = this.#options;
     const remainingMs = 1_000 * (claims.exp ?? 0) - clock.wall();
     if (remainingMs <= 0) throw invalidToken('it has expired');
@@ -130,7 +141,7 @@ export class OidcVerifier {
       identity: { name, roles: [] },
       mechanism: 'token',
       expiresAtMs: clock.now() + remainingMs,
-      isRevoked: () => keyId !== undefined && this.#keys?.ids.has(keyId) !== true,
+      isRevoked: () => signers.some((key) => this.#keys?.ids.has(key) !== true),
     };
   }
 }

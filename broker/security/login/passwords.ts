@@ -4,18 +4,15 @@
  * An unknown user gets a decoy verifier, so that its login takes the same steps and fails in the
  * same way as one with a wrong password.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { timingSafeEqual } from 'node:crypto';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import {
-  type ScramMechanism,
-  scramMechanisms,
-  type UserCredential,
-} from '../../../proto/model/users.ts';
+import type { ScramMechanism, UserCredential } from '../../../proto/model/users.ts';
 import type { UserPassword } from '../../../proto/security/authorization-header.ts';
-import { deriveCredential, scramDefaults } from '../../../proto/security/scram-credentials.ts';
+import { deriveCredential } from '../../../proto/security/scram-credentials.ts';
 import type { Identity, Login } from '../authenticator.ts';
+import { Decoys } from './decoys.ts';
 
 export interface PasswordsOptions {
   readonly superUser: NodeConfig['superUser'];
@@ -42,17 +39,18 @@ export class WrongPassword extends HighwaterError {
 
 export class Passwords {
   readonly #options: PasswordsOptions;
+  readonly #decoys: Decoys;
   readonly #superUserCredentials = new Map<ScramMechanism, Promise<UserCredential>>();
 
   constructor(options: PasswordsOptions) {
     this.#options = options;
+    this.#decoys = new Decoys(options.clusterId);
   }
 
   /** Hashes the password, so it must run in the `LoginQueue`. */
   async check({ user, password }: UserPassword): Promise<Login> {
-    const hasOnlySha512 =
-      this.#stored(user, 'SCRAM-SHA-256') === undefined &&
-      this.#stored(user, 'SCRAM-SHA-512') !== undefined;
+    const [first, second] = this.#apparentCredentials(user);
+    const hasOnlySha512 = first?.mechanism === 'SCRAM-SHA-512' && second === undefined;
     const mechanism = hasOnlySha512 ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
     const verifier = await this.verifierOf(user, mechanism);
     const { storedKey } = await deriveCredential({ ...verifier, mechanism }, password);
@@ -60,9 +58,12 @@ export class Passwords {
   }
 
   async verifierOf(user: string, mechanism: ScramMechanism): Promise<Verifier> {
-    // Both are computed for every name, so that the time taken says nothing about it.
+    // These are computed for every name, so that the time taken says nothing about it.
     const superUser = await this.#superUserCredential(mechanism);
-    const decoy = this.#decoy(user, mechanism);
+    const standard = this.#decoys.standard(user, mechanism);
+    const decoy =
+      this.#apparentCredentials(user).find((credential) => credential.mechanism === mechanism) ??
+      standard;
     if (superUser !== undefined && user === this.#options.superUser?.name)
       return { ...superUser, user, source: 'super-user' };
     const stored = this.#stored(user, mechanism);
@@ -98,14 +99,13 @@ export class Passwords {
       ?.credentials.find((credential) => credential.mechanism === mechanism);
   }
 
-  #decoy(user: string, mechanism: ScramMechanism) {
-    const { iterations, saltBytes } = scramDefaults;
-    const salt = createHmac('sha256', this.#options.clusterId())
-      .update(`${mechanism} ${user}`)
-      .digest()
-      .subarray(0, saltBytes);
-    const key = Buffer.alloc(scramMechanisms[mechanism].keyBytes);
-    return { mechanism, iterations, salt, storedKey: key, serverKey: key };
+  /** The user's credentials, or an imitation if there is no such user. */
+  #apparentCredentials(user: string): readonly UserCredential[] {
+    const { users } = this.#options.image();
+    const imitation = this.#decoys.imitate(user, users);
+    return user === this.#options.superUser?.name
+      ? []
+      : (users.get(user)?.credentials ?? imitation);
   }
 
   #superUserCredential(mechanism: ScramMechanism): Promise<UserCredential> | undefined {
@@ -113,7 +113,10 @@ export class Passwords {
     if (superUser !== undefined && !this.#superUserCredentials.has(mechanism))
       this.#superUserCredentials.set(
         mechanism,
-        deriveCredential(this.#decoy(superUser.name, mechanism), superUser.password),
+        deriveCredential(
+          { ...this.#decoys.standard(superUser.name, mechanism), mechanism },
+          superUser.password,
+        ),
       );
     return this.#superUserCredentials.get(mechanism);
   }

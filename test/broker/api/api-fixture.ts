@@ -1,7 +1,11 @@
 /** Serves the broker API over gRPC, with fakes for whatever a test does not provide. */
 
 import { onTestFinished } from 'vitest';
-import { type BrokerApiOptions, createBrokerApi } from '../../../broker/api/broker-api.ts';
+import {
+  type BrokerApi,
+  type BrokerApiOptions,
+  createBrokerApi,
+} from '../../../broker/api/broker-api.ts';
 import type { ControllerGateway } from '../../../broker/api/controller-gateway.ts';
 import {
   type HostedPartitions,
@@ -36,7 +40,11 @@ export type ApiOverrides = Partial<Omit<BrokerApiOptions, 'controller'>> & {
   readonly tokens?: string;
 };
 
-export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverrides = {}): void {
+export function serveApi(
+  server: RpcRegistry,
+  clock: Clock,
+  overrides: ApiOverrides = {},
+): BrokerApi {
   const { tokens, metadata = new FakeMetadata() } = overrides;
   const authenticator = tokens === undefined ? openAuthenticator : tokenAuthenticator(tokens);
   const api = createBrokerApi({
@@ -74,6 +82,7 @@ export function serveApi(server: RpcRegistry, clock: Clock, overrides: ApiOverri
     controller: overrides.controller as ControllerGateway,
   });
   registerGrpcServices(server, api, { clusterId: 'test', nodeId: nodeId(1) });
+  return api;
 }
 
 /** The API on an in-memory network with virtual time. */

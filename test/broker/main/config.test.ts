@@ -67,6 +67,7 @@ describe('loadConfig', () => {
 
   it.each([
     ['{ "node-id": 2, }', /cannot read the configuration .*highwater\.json/],
+    ['{ "super-user-password": hunter2 }', /^(?!.*hunter2).*not valid JSON/],
     ['[]', /must be a JSON object/],
     ['{ "quorum": ["1@a:9093"] }', /setting quorum in .*: expected a string/],
     ['{ "nodeId": 2, "session-ms": 0.5 }', /setting nodeId=.*\n.*setting session-ms=/],

@@ -5,14 +5,18 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import { createAuthenticator } from '../../../broker/security/access-control.ts';
+import { AccessControl, createAuthenticator } from '../../../broker/security/access-control.ts';
+import { AuditLog } from '../../../broker/security/audit-log.ts';
+import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
 import { connect } from '../../../client/connect.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
+import { emptyImage } from '../../../proto/metadata/image.ts';
 import { createNodeConfig } from '../../../proto/model/node-settings.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { endOf, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { singleNodeConfig } from '../main/single-node.ts';
@@ -42,6 +46,21 @@ describe('createAuthenticator', () => {
     expect(setUp('none', 'secret bert read').events).toEqual([]);
   });
 
+  it('warns that signing in does not protect a peer port without TLS', () => {
+    const lines: LogLine[] = [];
+    const config = singleNodeConfig(
+      'data',
+      { 'tokens-file': 'tokens', 'insecure-listen': 'true' },
+      '10.0.0.1',
+    );
+    createAuthenticator(config, {
+      logger: recordingLogger(lines),
+      readText: () => '',
+      onReload() {},
+    });
+    expect(lines).toMatchObject([{ event: 'peer-port-unprotected' }]);
+  });
+
   it('does not treat a host name that starts with 127. as loopback', () => {
     const machine = { logger: recordingLogger([]), readText: () => '', onReload() {} };
     const listening = (listen: string) => () =>
@@ -55,6 +74,24 @@ describe('createAuthenticator', () => {
 
 const adminEntry = 'kept anna admin\n';
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
+
+describe('AccessControl', () => {
+  it('audits one login per connection, even if a client reuses its port', () => {
+    const lines: LogLine[] = [];
+    const access = new AccessControl(
+      tokenAuthenticator(adminEntry),
+      () => emptyImage,
+      new AuditLog(recordingLogger(lines), nodeClock),
+    );
+    const credentials = { headers: bearer('kept'), certificateSubject: undefined };
+    for (const connection of [new AbortController(), new AbortController()]) {
+      access.authenticate(credentials, '10.0.0.1:1');
+      access.authenticate(credentials, '10.0.0.1:1', connection.signal);
+      connection.abort();
+    }
+    expect(lines).toMatchObject([{ event: 'audit-login' }, { event: 'audit-login' }]);
+  });
+});
 
 describe('reloading the tokens file', () => {
   let folder: string;

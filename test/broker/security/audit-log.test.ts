@@ -27,18 +27,21 @@ describe('AuditLog', () => {
     ]);
   });
 
-  it('logs a failed change with its settings, but without its bytes', async () => {
+  it('logs a change in doubt despite a flood of failed ones, with its settings but not its bytes', async () => {
     const { lines, audit } = setUp();
+    const invalid = () => Promise.reject(new HighwaterError('INVALID_REQUEST', 'invalid'));
+    await Promise.allSettled(
+      Array.from({ length: 100 }, () => audit.change(principal('anna'), 'alterUser', {}, invalid)),
+    );
     const request = { config: new Map([['a', 'b']]), set: [{ storedKey: Buffer.from('key') }] };
     const error = new HighwaterError('OUTCOME_UNKNOWN', 'lost');
     await expect(
       audit.change(principal('anna'), 'alterUser', request, () => Promise.reject(error)),
     ).rejects.toBe(error);
-    expect(lines).toMatchObject([
+    expect(lines.slice(-1)).toMatchObject([
       {
-        event: 'audit-change-failed',
+        event: 'audit-change-in-doubt',
         fields: {
-          mayHaveBeenApplied: true,
           request: { config: { a: 'b' }, set: [{ storedKey: '(hidden)' }] },
         },
       },

@@ -5,7 +5,7 @@ import { permissionsKey } from '../../../broker/security/authenticator.ts';
 import { Authorizer, type Operation, type Resource } from '../../../broker/security/authorizer.ts';
 import { parseRole } from '../../../broker/security/core/acl-index.ts';
 import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
-import { summarySubject } from '../../../proto/console/event-subjects.ts';
+import { groupSubject, summarySubject } from '../../../proto/console/event-subjects.ts';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
@@ -110,6 +110,25 @@ describe('Authorizer', () => {
         authorizer.maySeeEvent(tenant, { kind: 'isr-changed', subject }),
       ),
     ).toEqual(['orders/0', 'broker 1']);
+  });
+
+  it('hides events that name a hidden group', () => {
+    const image = after(clusterOf(1), record('aclAdded', denial('all group hr/wages')));
+    const maySee = (name: string) =>
+      create(() => image).maySeeEvent(tenant, {
+        kind: 'transaction-resolved',
+        subject: groupSubject(name),
+      });
+    expect([maySee('hr/wages'), maySee('billing')]).toEqual([false, true]);
+  });
+
+  it('grants nothing for the address on whose behalf a client claims to act', () => {
+    const image = after(
+      clusterOf(1),
+      record('aclAdded', acl('read topic wages', { host: '10.0.0.2' })),
+    );
+    const claimant = { ...tenant, roles: [], onBehalfOf: '10.0.0.2' };
+    expect(create(() => image).allows(claimant, 'read', topic('wages'))).toBe(false);
   });
 
   it.each([

@@ -19,8 +19,14 @@ export interface MarkerOrder extends ProducerIdentity {
 /** `confirm`: apply the marker only if the coordinator is still waiting for it. */
 export type MarkerVerdict = 'apply' | 'ignore' | 'confirm';
 
+/** Clients are authorized by transactional ID, so a write is admitted only under the one that was verified. */
+interface Writer {
+  readonly transactionalId: string;
+  readonly producerEpoch: number;
+}
+
 export class ProducerAdmission {
-  #admitted: { readonly epoch: number; readonly number: number } | undefined;
+  #admitted: (Writer & { readonly number: number }) | undefined;
   /** The number of the last transaction whose marker was applied. */
   #ended = -1;
   #verifications = 0;
@@ -35,8 +41,11 @@ export class ProducerAdmission {
     return this.#admitted === undefined && this.#verifications === 0;
   }
 
-  admits(epoch: number): boolean {
-    return this.#admitted?.epoch === epoch;
+  admits({ transactionalId, producerEpoch }: Writer): boolean {
+    return (
+      this.#admitted?.producerEpoch === producerEpoch &&
+      this.#admitted.transactionalId === transactionalId
+    );
   }
 
   beginVerification(): void {
@@ -44,10 +53,10 @@ export class ProducerAdmission {
   }
 
   /** Admits the transaction that the coordinator reported as open, unless its marker came first. */
-  endVerification(epoch: number, number: number | undefined): void {
+  endVerification({ transactionalId, producerEpoch }: Writer, number: number | undefined): void {
     this.#verifications--;
     if (number !== undefined && number > (this.#admitted?.number ?? this.#ended))
-      this.#admitted = { epoch, number };
+      this.#admitted = { transactionalId, producerEpoch, number };
   }
 
   /** `openEpoch` is the epoch of the producer's writes that have no marker yet, if there are any. */

@@ -87,7 +87,7 @@ async function setUp() {
     );
     return response.partitions[0]?.outcome?.value;
   };
-  return { time, cluster, run, via, writeCompressed };
+  return { time, cluster, client, run, via, writeCompressed };
 }
 
 describe('forwarding plain records', () => {
@@ -141,6 +141,38 @@ describe('forwarding plain records', () => {
       { code: 'OVERLOADED', maybeWritten: false, retriable: true },
     ]);
   });
+
+  it.each([
+    ['anonymous', true],
+    ['broker', false],
+  ])(
+    'charges the client and not the forwarding broker (a quota for %s applies: %s)',
+    async (user, isDelayed) => {
+      const { time, client, run, via } = await setUp();
+      await run(
+        client.admin.quotas.set(`User:${user}`, {
+          produceBytesPerSecond: 1_000,
+          fetchBytesPerSecond: 1_000,
+        }),
+      );
+      await time.advance(500);
+      const transfers: (() => Promise<unknown>)[] = [
+        () =>
+          write(
+            via(1),
+            [0],
+            Array.from({ length: 600 }, () => ''),
+          ),
+        () => read(via(1), [0]),
+      ];
+      for (const transfer of transfers) {
+        await run(transfer());
+        const startMs = time.clock.now();
+        await run(transfer());
+        expect(time.clock.now() - startMs > 2_000).toBe(isDelayed);
+      }
+    },
+  );
 
   it('denies an unauthorized client before forwarding', async () => {
     const metadata = new FakeMetadata();

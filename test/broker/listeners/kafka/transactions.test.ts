@@ -60,7 +60,7 @@ async function openProducer(transactionalId: string, transactionTimeoutMs = 60_0
     write: async (
       version: number,
       baseSequence: number,
-      overrides: { acks?: number; transactionalId?: null } = {},
+      overrides: { acks?: number; transactionalId?: string | null } = {},
     ) => {
       const builder = new BatchBuilder({ maxBytes: 1024 });
       builder.append(time.clock.wall(), null, transactionalId);
@@ -80,6 +80,16 @@ async function openProducer(transactionalId: string, transactionTimeoutMs = 60_0
     visible: async () => (await output()).filter((value) => value === transactionalId).length,
   };
 }
+
+describe('an open transaction', () => {
+  it('refuses a write that has its producer ID but another transactional ID', async () => {
+    const victim = await openProducer('victim');
+    await openProducer('intruder');
+    expect(await victim.write(12, 0)).toBe(0);
+    expect(await victim.write(12, 1, { transactionalId: 'intruder' })).toBeGreaterThan(0);
+    expect([await victim.end(5, true), await victim.visible()]).toEqual([0, 1]);
+  });
+});
 
 describe('TV1 transactions', () => {
   it('accept writes only between AddPartitionsToTxn and EndTxn', async () => {

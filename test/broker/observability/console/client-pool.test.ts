@@ -43,6 +43,17 @@ describe('web console client pool', () => {
     await clients.close();
   });
 
+  it('keeps capacity for others when one user opens many sessions', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const { clients } = createPool(cluster, {});
+    const open = (name: string, token: number) =>
+      clients.get({ name, host: '10.0.0.1', authorization: `Bearer ${token}` });
+    for (let token = 0; token < 8; token++) await open('greedy', token);
+    await expect(open('greedy', 8)).rejects.toMatchObject({ code: 'OVERLOADED' });
+    await open('other', 9);
+    await clients.close();
+  });
+
   it('opens no client after it has been closed', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const { describeCluster, clients } = createPool(cluster, {});
@@ -115,7 +126,7 @@ function createPool({ brokers }: Cluster, settings: Readonly<Record<string, stri
   const clients = new ClientPool({
     clock: nodeClock,
     certificates,
-    connect: (token, current) => open(brokers, token, current),
+    connect: (user, current) => open(brokers, user, current),
   });
   const describeCluster = async () =>
     (await clients.get(undefined)).admin.describeCluster({ timeoutMs: 5_000 });

@@ -1,11 +1,15 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { OAuth2Server } from 'oauth2-mock-server';
-import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAccessControl } from '../../../../broker/security/access-control.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
+import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
-import { singleNodeConfig } from '../../main/single-node.ts';
+import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 import {
   isServed,
   type LoginNode,
@@ -92,6 +96,33 @@ describe('passwords', () => {
     },
   );
 
+  it('stop working in the live feed of a controller-only node', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'highwater-controller-'));
+    const [port] = await freePorts(1);
+    const quorum = `1@127.0.0.1:${port}`;
+    const controller = await startSingleNode(folder, {
+      roles: 'controller',
+      quorum,
+      'peer-listen': `127.0.0.1:${port}`,
+      'super-user': 'root',
+      'super-user-password': password,
+      'session-ms': '60000',
+    });
+    const broker = await startLoginNode({ roles: 'broker', 'node-id': '2', quorum });
+    onTestFinished(async () => {
+      await broker.stop();
+      await controller.kill();
+      rmSync(folder, { recursive: true });
+    });
+    await broker.root.admin.users.set('anna', { password });
+    const authorization = formatBasicCredentials({ user: 'anna', password });
+    const feed = await fetch(`http://${controller.addresses.http}/api/live`, {
+      headers: { authorization },
+    });
+    await broker.root.admin.users.delete('anna');
+    await expect(feed.text()).rejects.toThrow('terminated');
+  }, 30_000);
+
   describe('on a node without TLS or metadata', () => {
     const signInFrom = async (connection: string, user: string, settings = {}) => {
       const config = singleNodeConfig('data', {
@@ -176,6 +207,15 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
     const sent = producer.send({ topic: 'orders', value: 'after' });
     isProviderUp = true;
     await sent;
+  });
+
+  it('stop working when the provider replaces their key but keeps its ID', async () => {
+    await provider.issuer.keys.generate('ES256', { kid: 'reused' });
+    const token = await issue();
+    expect(await statusOf(token)).toBe(200);
+    await provider.issuer.keys.generate('ES256', { kid: 'reused' });
+    node.machine.reload();
+    await expect.poll(() => statusOf(token), patiently).toBe(401);
   });
 
   it('follow key rotation, and outlast an outage of the provider', async () => {

@@ -3,6 +3,18 @@ import { LoginQueue, loginLimits } from '../../../../broker/security/login/login
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 
 describe('LoginQueue', () => {
+  it('slows down to 50 checks a second while they fail', async () => {
+    const time = new VirtualTime();
+    const queue = new LoginQueue(time.clock);
+    const startMs = time.clock.now();
+    for (let attempt = 0; attempt < 200; attempt++)
+      await time.complete(
+        queue.run('10.0.0.1', () => Promise.reject(new Error('wrong'))).catch(() => undefined),
+        1_000,
+      );
+    expect(time.clock.now() - startMs).toBeGreaterThan(2_900);
+  });
+
   it('runs a flood one check at a time, refuses its excess, and lets another host go next', async () => {
     const time = new VirtualTime();
     const clock = time.clockFor('node');

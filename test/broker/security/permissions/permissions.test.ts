@@ -1,21 +1,39 @@
 /** Sends every operation of both protocols and the web console without, with too few, and with enough rights (S41). */
 import { readdirSync, readFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { inspect } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { BrokerApi } from '../../../../broker/api/broker-api.ts';
+import { noTopicId } from '../../../../broker/api/hosted-partitions.ts';
+import type { KafkaContext } from '../../../../broker/listeners/kafka/router.ts';
 import { createKafkaRouter } from '../../../../broker/listeners/kafka/routes.ts';
 import { deadLetterPrefix } from '../../../../broker/observability/console/record-pages.ts';
+import { parseRole } from '../../../../broker/security/core/acl-index.ts';
 import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
-import { deleteTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
-import { metadataApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
+import { transactionService } from '../../../../proto/generated/highwater/v1/transaction.ts';
+import {
+  deleteTopicsApi,
+  listPartitionReassignmentsApi,
+} from '../../../../proto/kafka/messages/admin.ts';
+import {
+  initProducerIdApi,
+  metadataApi,
+  produceApi,
+} from '../../../../proto/kafka/messages/records.ts';
+import { txnOffsetCommitApi } from '../../../../proto/kafka/messages/transactions.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
-import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { nodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { anonymousTransactionPrefix } from '../../../../proto/model/transactional-id.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
+import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { acl, denial } from '../../../support/acls.ts';
+import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
+import { FakeMetadata, serveApi } from '../../api/api-fixture.ts';
 import { type Caller, type SecuredNode, startSecuredNode } from '../secured-node.ts';
-import { grpc, kafka, type Row } from './row.ts';
+import { everyShard, grpc, kafka, type Row } from './row.ts';
 import { permissionTable } from './table.ts';
 
 let node: SecuredNode;
@@ -114,7 +132,9 @@ describe('the permission table', () => {
       const before = effects();
       const refused = await attempt(row, 'tenant');
       if (row.shows === undefined)
-        expect(refused, `without ${missing}`).toMatch(deniedFor(acl(missing).resourceType));
+        expect(refused, `without ${missing}`).toMatch(
+          new RegExp(`^REVOKED|${deniedFor(acl(missing).resourceType).source}`),
+        );
       else expect(refused, `without ${missing}`).not.toContain(row.shows);
       expect(effects()).toEqual(before);
     }
@@ -150,11 +170,125 @@ describe('a hidden topic', () => {
       expect(JSON.stringify(await row.send(node, 'tenant'), readable)).not.toContain('classified');
   });
 
+  it('is left out of ListPartitionReassignments', async () => {
+    const metadata = new FakeMetadata();
+    metadata.image = after(
+      clusterOf(1, 2),
+      topicWith({ ...state([1, 2]), isr: [nodeId(1)], adding: [nodeId(2)] }),
+    );
+    const controller = { committedRevision: () => Promise.resolve(metadata.image.revision) };
+    const api = serveApi(new MemoryRpcFixture().server, nodeClock, { metadata, controller });
+    const list = (role: string) => {
+      const principal = { name: 'tenant', host: '', roles: [parseRole(role) ?? []].flat() };
+      const context: Partial<KafkaContext> = {
+        principal,
+        deadlineMs: nodeClock.now() + 10_000,
+        signal: new AbortController().signal,
+      };
+      return createKafkaRouter(api)
+        .find(listPartitionReassignmentsApi.key)
+        ?.handler.handle(context as KafkaContext, { topics: null });
+    };
+    expect(await list('consume:topic:orders')).toMatchObject({ topics: [{ name: 'orders' }] });
+    expect(await list('consume:topic:other')).toEqual({ topics: [] });
+  });
+
   it('is not named in the ACLs of others', async () => {
     await node.setAcls(
       acl('describe cluster'),
       acl('read topic classified', { principal: 'User:other' }),
     );
     expect(await attempt(grpc(adminService.listAcls, {}), 'tenant')).toContain('User:tenant');
+  });
+});
+
+describe('an ACL for one host', () => {
+  // Other systems have only one loopback address.
+  it.runIf(process.platform === 'linux')(
+    "applies to the browser's address in the web console",
+    async () => {
+      await node.setAcls(acl('describe cluster'), acl('read topic orders'), {
+        ...denial('read topic orders'),
+        host: '127.0.0.2',
+      });
+      const url = `http://${node.running.addresses.http}/api/value?topic=orders&partition=0&offset=0`;
+      const headers = { authorization: 'Bearer tenant-token' };
+      const statusFrom = (localAddress: string) =>
+        new Promise((resolve) =>
+          get(url, { headers, localAddress }, (response) => resolve(response.resume().statusCode)),
+        );
+      expect([await statusFrom('127.0.0.1'), await statusFrom('127.0.0.2')]).toEqual([200, 403]);
+      expect(node.auditLines.findLast(({ event }) => event === 'audit-denied')).toMatchObject({
+        fields: { onBehalfOf: '127.0.0.2' },
+      });
+    },
+  );
+});
+
+describe('a long poll', () => {
+  it('returns no records that were written after its right was revoked', async () => {
+    await node.root.admin.createTopic({ name: 'polled', partitions: 1 });
+    await node.setAcls(acl('read topic polled'));
+    const read = {
+      topicId: noTopicId,
+      topic: 'polled',
+      partition: partitionNumber(0),
+      offset: offset(0),
+      maxBytes: 0,
+    };
+    const poll = (maxWaitMs: number) =>
+      grpc(fetchService.fetch, { partitions: [read], maxWaitMs }).send(node, 'tenant');
+    const waiting = poll(9_000);
+    // Requests on one channel start in order.
+    await poll(1);
+    await node.setAcls();
+    await node.root.producer().send({ topic: 'polled', value: 'x' });
+    expect(await waiting).toMatchObject({
+      partitions: [{ batchBytes: 0, failure: { code: 'PERMISSION_DENIED' } }],
+    });
+  });
+});
+
+describe('transactions', () => {
+  it('with generated IDs are not listed to others who may use such IDs', async () => {
+    await node.root.producer().transaction(() => undefined);
+    const list = everyShard((partition) =>
+      grpc(transactionService.listTransactions, { partition }),
+    );
+    await node.setAcls(acl(`write transactional-id ${anonymousTransactionPrefix}*`));
+    expect(await attempt(list, 'tenant')).not.toContain(anonymousTransactionPrefix);
+    await node.setAcls(
+      acl('describe transactional-id *'),
+      denial('all transactional-id classified'),
+    );
+    expect(await attempt(list, 'tenant')).toContain(anonymousTransactionPrefix);
+  });
+
+  it('cannot commit the offsets of a topic that their principal may not read', async () => {
+    await node.setAcls(acl('write transactional-id own'), acl('read group billing'));
+    using client = await node.connectKafka('tenant');
+    const transactionalId = 'own';
+    const producer = await client.send(initProducerIdApi, 4, {
+      transactionalId,
+      transactionTimeoutMs: 10_000,
+    });
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0 }] }];
+    expect(
+      await client.send(txnOffsetCommitApi, 5, {
+        ...producer,
+        transactionalId,
+        groupId: 'billing',
+        topics,
+      }),
+    ).toMatchObject({ topics: [{ partitions: [{ errorCode: kafkaCodes['topic'] }] }] });
+  });
+});
+
+describe('resetting a group', () => {
+  it('is audited', async () => {
+    await node.root.groups.reset('audited', { topic: 'orders', to: 'latest' });
+    expect(node.auditLines.findLast(({ event }) => event === 'audit-change')).toMatchObject({
+      fields: { action: 'resetOffsets', request: { group: 'audited' } },
+    });
   });
 });

@@ -78,7 +78,8 @@ export function http(url: string, ...needs: string[]): Row {
         // The live feed never ends. It has sent all topics by its first events.
         if (text.includes('"events":[{')) break;
       }
-      return text;
+      // The console's client reports this if it learns of a revocation in the middle of an operation.
+      return text.includes('access to it was revoked') ? `REVOKED ${text}` : text;
     },
   };
 }

@@ -11,6 +11,7 @@ const tv1 = {
   bumpsEpoch: false,
 };
 const tv2 = { ...tv1, bumpsEpoch: true };
+const writer = { transactionalId: 'checkout', producerEpoch: 4 };
 
 describe('ProducerAdmission', () => {
   it.each([
@@ -21,8 +22,8 @@ describe('ProducerAdmission', () => {
     admission.beginVerification();
     admission.end(7);
     expect(admission.isIdle).toBe(false);
-    admission.endVerification(4, number);
-    expect([admission.admits(4), admission.isIdle]).toEqual([isAdmitted, !isAdmitted]);
+    admission.endVerification(writer, number);
+    expect([admission.admits(writer), admission.isIdle]).toEqual([isAdmitted, !isAdmitted]);
   });
 
   it('acknowledges a repeated marker, but never applies it to the next transaction (KAFKA-19999)', () => {
@@ -32,7 +33,7 @@ describe('ProducerAdmission', () => {
       'ignore',
     ]);
     admission.beginVerification();
-    admission.endVerification(4, 8);
+    admission.endVerification(writer, 8);
     expect([
       admission.judgeMarker(tv1, 4),
       admission.judgeMarker({ ...tv1, number: 8 }, 4),
