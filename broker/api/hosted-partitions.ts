@@ -12,7 +12,7 @@ import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { createFailure, type Failure } from './request.ts';
+import { createFailure, type Failure, failureToError } from './request.ts';
 
 /** Identifies a topic by `topicId`, or by its name if the ID is `noTopicId`. */
 export interface TopicRef {
@@ -110,9 +110,15 @@ export function checkLeaderEpoch(
  * Only brokers may create, write to or trim internal topics, which hold the coordinators' state.
  */
 export function checkNotInternal(topic: string): void {
-  if (!isReservedTopicName(topic)) return;
+  const failure = internalTopicFailure(topic);
+  if (failure !== undefined) throw failureToError(failure);
+}
+
+/** Like `checkNotInternal`, but returns the failure. For requests with a result per partition. */
+export function internalTopicFailure(topic: string): Failure | undefined {
+  if (!isReservedTopicName(topic)) return undefined;
   const message = `topic ${quoteName(topic)} is reserved for internal use`;
-  throw new HighwaterError('INVALID_TOPIC', message);
+  return createFailure('INVALID_TOPIC', { message });
 }
 
 /** The retriable error for a request that depends on a new leader's high watermark (rule B1.8). */

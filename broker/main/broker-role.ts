@@ -211,6 +211,7 @@ export class BrokerRole {
       new KafkaListener({
         router: createKafkaRouter(api),
         partitionCount: () => api.routing.partitionCount,
+        isBacklogged: (connection) => api.produce.isBacklogged(connection),
         admission: api.admission,
         logins: access.logins,
         policy,

@@ -192,6 +192,8 @@ export const limits = {
    * before serving. Creating more fails with INVALID_REQUEST, but existing groups always load.
    */
   maxShardGroups: 5_000,
+  /** Classic members' data per partition of `__groups`. More fails with GROUP_MAX_SIZE_REACHED. */
+  maxShardClassicBytes: 32 * MiB,
   /** Transactional IDs per partition of `__transactions`. */
   maxShardTransactionalIds: 20_000,
   /** Partitions and groups in one transaction. */

@@ -26,9 +26,9 @@ import type { Admission, PendingWrites } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import {
   checkLeaderEpoch,
-  checkNotInternal,
   type HostedPartition,
   type HostedPartitions,
+  internalTopicFailure,
   withLeaderHint,
 } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
@@ -110,10 +110,15 @@ interface PlannedAppend extends AppendCandidate {
 
 type CompleteWrite = (index: number, result: WriteResult) => void;
 
-/** What a write has to wait for: the worker's inspection, or a log that cannot take it yet. */
-type Obstacle = InspectionJob | { readonly busyReplica: Partition; readonly header: BatchHeader };
+/** What a write has to wait for: the worker's inspection, a busy log, or its request's next turn. */
+type Obstacle =
+  | 'turn'
+  | InspectionJob
+  | { readonly busyReplica: Partition; readonly header: BatchHeader };
 
 const maxTimeoutMs = 120_000;
+/** A write takes up to 30 µs, so a request with more continues in a later tick. */
+const writesPerTurn = 1024;
 const overloaded = {
   code: 'OVERLOADED',
   reason: 'too many writes on this connection are waiting for validation or acknowledgement',
@@ -150,6 +155,11 @@ export class ProduceApi {
       return this.waitForQuota(context, request).then((passed) => this.produce(context, passed));
     const writer = this.#createWriter(context);
     return new Promise((resolve) => this.#produce(writer, request, resolve));
+  }
+
+  /** Whether a connection should let its waiting writes finish first, lest further ones be rejected. */
+  isBacklogged(connection: string): boolean {
+    return this.#validationQueue.isBacklogged(connection);
   }
 
   /** Opens a pipelined stream of produce requests. Responses are sent in completion order. */
@@ -274,7 +284,8 @@ export class ProduceApi {
 
   async #waitFor(obstacle: Obstacle, plan: AppendPlan, giveUpMs: number): Promise<void> {
     const { inspector, clock } = this.#options;
-    if ('busyReplica' in obstacle) {
+    if (obstacle === 'turn') await this.#validationQueue.nextTurn();
+    else if ('busyReplica' in obstacle) {
       const isFree = await waitUntil(() => !isBusy(obstacle.busyReplica, obstacle.header), {
         clock,
         deadlineMs: Math.min(plan.deadlineMs, giveUpMs),
@@ -289,11 +300,13 @@ export class ProduceApi {
     plan: AppendPlan,
     { partitions, payload }: ProduceRequest,
   ): Obstacle | undefined {
+    const turnEnd = plan.nextIndex + writesPerTurn;
     for (
       let write = partitions[plan.nextIndex];
       write !== undefined;
       write = partitions[++plan.nextIndex]
     ) {
+      if (plan.nextIndex === turnEnd && !plan.isOverloaded) return 'turn';
       let { topicId } = write;
       let failure: Failure | undefined;
       try {
@@ -349,14 +362,14 @@ export class ProduceApi {
     hosted: HostedPartition,
     write: PartitionWrite,
     index: number,
-  ): number | Failure | Obstacle {
+  ): number | Failure | Exclude<Obstacle, 'turn'> {
     const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
     if (write.guard !== undefined) authorizeLock(admission, plan.writer, 'write', write.guard.name);
-    checkNotInternal(topic.name);
-    const epochFailure = checkLeaderEpoch(partitions, write, replica);
-    if (epochFailure !== undefined) return epochFailure;
+    const failure =
+      internalTopicFailure(topic.name) ?? checkLeaderEpoch(partitions, write, replica);
+    if (failure !== undefined) return failure;
     const batch = toBatch(data, plan.shouldCopy, clock);
     const mayResume = plan.resumesProducers && this.#resumingProducers.observe(replica, batch);
     const sent = validateHeader(batch, hosted);

@@ -1,11 +1,11 @@
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 
 /**
  * Keeps each connection's produce requests in order while one of them waits for a batch to be
- * validated on the worker thread, or for a busy log. Other connections do not wait.
+ * validated on the worker thread, for a busy log, or for its next turn. Other connections do not wait.
  */
 export class ValidationQueue {
   readonly #budget = new MemoryBudget(limits.maxUnvalidatedBytes);
@@ -13,13 +13,27 @@ export class ValidationQueue {
   readonly #tails = new Map<string, Promise<void>>();
   /** Keeps a long backlog from being appended in a single tick. */
   readonly #slice: TimeSlice;
+  readonly #clock: Clock;
+  #lastTurn = Promise.resolve();
 
   constructor(clock: Clock) {
+    this.#clock = clock;
     this.#slice = new TimeSlice(clock, { maxItems: 256, maxBytes: limits.maxBatchBytes });
   }
 
   isWaiting(connection: string): boolean {
     return this.#tails.has(connection);
+  }
+
+  /** Whether the connection has requests in a queue that is at least a quarter full. */
+  isBacklogged(connection: string): boolean {
+    return this.#budget.used >= this.#budget.limit / 4 && this.isWaiting(connection);
+  }
+
+  /** Resolves in a later tick, for one caller per tick. */
+  nextTurn(): Promise<void> {
+    this.#lastTurn = this.#lastTurn.then(() => yieldToEventLoop(this.#clock));
+    return this.#lastTurn;
   }
 
   /** Runs `task`, which must not reject, after the connection's earlier ones. Returns false if full. */

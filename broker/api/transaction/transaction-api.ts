@@ -11,7 +11,7 @@ import { isTransactional } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
-import { compilePattern } from '../../coordinator/group/subscriptions.ts';
+import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import {
   isUnfinished,

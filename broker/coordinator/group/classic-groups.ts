@@ -8,6 +8,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ShardWriter } from '../runtime/shard-writer.ts';
 import { type CommitCallback } from '../runtime/shard-writer.ts';
 import {
+  addedBytes,
   type ClassicJoin,
   type ClassicSender,
   type ClassicSync,
@@ -18,8 +19,10 @@ import {
   decideGeneration,
   decideSync,
   lateMembers,
+  limitShardBytes,
   phaseTimeoutMs,
   rebalanceInProgress,
+  storedBytes,
 } from './core/classic.ts';
 import {
   type ClassicHead,
@@ -90,6 +93,8 @@ export class ClassicGroups {
   readonly #barriers = new Map<string, Barrier>();
   /** Member IDs that were issued but have not joined yet, oldest first. */
   readonly #issuedIds = new Set<string>();
+  /** The metadata and assignments of all members. */
+  #bytes = 0;
 
   constructor(host: ClassicHost) {
     this.#host = host;
@@ -109,7 +114,11 @@ export class ClassicGroups {
     const state = this.#host.open(group);
     this.#host.checkGroupLimit(group);
     const isNew = request.isNew || this.#issuedIds.has(member);
-    const decision = decideClassicJoin(state, { ...request, isNew });
+    const decision = limitShardBytes(
+      state,
+      decideClassicJoin(state, { ...request, isNew }),
+      this.#bytes,
+    );
     if (decision.kind === 'rejected') return this.#reject(decision);
     // A member that retries while the log is blocked sends no heartbeats, but is alive.
     this.touch(group, member);
@@ -125,7 +134,8 @@ export class ClassicGroups {
 
   /** Resolves when the leader's assignment is committed. */
   async sync(group: string, request: ClassicSync): Promise<ClassicView> {
-    const decision = decideSync(this.#host.open(group), request);
+    const state = this.#host.open(group);
+    const decision = limitShardBytes(state, decideSync(state, request), this.#bytes);
     if (decision.kind === 'rejected') return this.#reject(decision);
     this.#host.writer.checkWritable();
     this.#apply(group, decision);
@@ -179,8 +189,10 @@ export class ClassicGroups {
   /** Restarts every session and unfinished phase with its full timeout. */
   onLoaded(): void {
     for (const { group, classicMembers } of this.#host.groups.values()) {
-      for (const member of classicMembers.keys())
-        this.#sessions.expect(group, member, this.#host.clock.now());
+      for (const member of classicMembers.values()) {
+        this.#sessions.expect(group, member.member, this.#host.clock.now());
+        this.#bytes += storedBytes(group, member);
+      }
       this.#followPhase(group);
     }
   }
@@ -200,6 +212,7 @@ export class ClassicGroups {
   /** Writes a decision. The waiting requests of members that it removes fail with `removal`. */
   #apply(group: string, { records }: Decided, removal = unknownMember): void {
     if (records.length === 0) return;
+    this.#bytes += addedBytes(this.#state(group), records);
     // Responses wait for the commit themselves.
     this.#host.write(records, () => undefined);
     const waiters = this.#barriers.get(group)?.waiters;

@@ -7,6 +7,7 @@ import {
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import { GroupShard } from './group-shard.ts';
+import { PatternMatcher } from './patterns.ts';
 
 export type GroupCoordinator = CoordinatorRuntime<GroupShard>;
 
@@ -25,17 +26,20 @@ const maxExpiryIntervalMs = 60_000;
 export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupCoordinator {
   const { clock, image, logger, busyBytes, offsetsRetentionMs: retentionMs } = options;
   const expiryIntervalMs = Math.min(maxExpiryIntervalMs, retentionMs / 4);
+  const patterns = new PatternMatcher(clock, image);
   let lastExpiryMs = 0;
   const runtime: GroupCoordinator = new CoordinatorRuntime(
     {
       topic,
-      createShard: (shardOptions) => new GroupShard({ ...shardOptions, image, logger, busyBytes }),
+      createShard: (shardOptions) =>
+        new GroupShard({ ...shardOptions, image, patterns, logger, busyBytes }),
       onTopicsChanged(before) {
         // ACLs decide which topics a pattern matches.
         if (before.acls === image().acls && !havePartitionCountsChanged(before, image())) return;
         for (const shard of runtime.readyShards()) shard.topicsChanged(before);
       },
       onTick() {
+        patterns.retain(subscribedPatterns(runtime));
         if (retentionMs < 0 || clock.now() - lastExpiryMs < expiryIntervalMs) return;
         lastExpiryMs = clock.now();
         const times = { nowMs: options.expiryTime(), retentionMs };
@@ -45,6 +49,12 @@ export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupC
     options,
   );
   return runtime;
+}
+
+function* subscribedPatterns(runtime: GroupCoordinator): Iterable<string> {
+  for (const shard of runtime.readyShards())
+    for (const { members } of shard.peekAll())
+      for (const { subscription } of members.values()) yield subscription.pattern;
 }
 
 /** True if a topic was created, deleted or resized. Leader and ISR changes need no rebalance. */

@@ -3,7 +3,6 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
 import type { CommitCallback } from '../runtime/shard-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
@@ -53,6 +52,7 @@ import {
 } from './core/polling.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
 import { type MemberConnection, MemberSessions } from './member-sessions.ts';
+import type { PatternMatcher } from './patterns.ts';
 import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
 import { affectedByTopicChange, groupTopics, topicCatalog } from './subscriptions.ts';
 
@@ -66,6 +66,7 @@ export type MemberRef = Pick<Member, 'member' | 'instance'>;
 
 export interface GroupShardOptions extends ShardOptions {
   readonly image: () => MetadataImage;
+  readonly patterns: PatternMatcher;
   readonly logger: Logger;
 }
 
@@ -95,9 +96,6 @@ const eventMessages = {
   'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
   'group-deleted': 'Deleted the consumer group.',
 };
-
-/** Short, because a broker may be loading every shard at once. */
-const patternSliceMs = 5;
 
 /** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
 export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
@@ -132,7 +130,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const { isLeaseHeld } = this.#options.log;
     const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
     const deferRebalance = this.#shouldDeferRebalance(group);
-    const decision = decideJoin(state, request, this.#catalog(), {
+    const decision = decideJoin(state, request, this.#catalog(group), {
       deferRebalance,
       isAwaited,
       isLeaseHeld,
@@ -184,7 +182,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       poll.epoch === pollEpochs.leave ||
       (poll.epoch === pollEpochs.away && state.members.get(poll.member)?.instance === '');
     const rejection =
-      checkPoll(state, poll, this.#catalog()) ??
+      checkPoll(state, poll, this.#catalog(group)) ??
       (isLeaving ? undefined : this.#updatePollingMember(state, poll));
     if (rejection !== undefined) throw await this.readCommitted(() => toError(rejection));
     if (isLeaving) await this.removeMembers(group, [poll]);
@@ -282,7 +280,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.readCommitted((groups) => Array.from(groups.values(), select));
   }
 
-  /** The groups including uncommitted changes. For metrics only: clients must use `read`. */
+  /** The groups including uncommitted changes. Clients must use `read` instead. */
   peekAll(): Iterable<GroupState> {
     return this.state.values();
   }
@@ -330,29 +328,16 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   /** Rebalances the groups whose topics changed since `before`, or all groups if it is omitted. */
   topicsChanged(before?: MetadataImage): void {
     if (!this.isReady) return;
-    const isAffected = before ? affectedByTopicChange(before, this.#options.image()) : () => true;
+    const { image, patterns } = this.#options;
+    const isAffected = before ? affectedByTopicChange(before, image(), patterns) : () => true;
     for (const [group, state] of this.state)
       if (isAffected(state)) this.#pendingRebalances.add(group);
     this.#runPendingRebalances();
   }
 
-  /**
-   * Warms the pattern cache in time slices. Members brought their patterns one at a time, but the
-   * first rebalance needs them all. A hundred slow patterns in one tick would outlast this broker's
-   * lease, and then the next coordinator's.
-   */
-  protected async prepare(): Promise<void> {
-    const slice = new TimeSlice(this.#options.clock, { maxMs: patternSliceMs });
-    for (const { members } of this.state.values()) {
-      const catalog = this.#catalog();
-      for (const { subscription } of members.values()) {
-        if (subscription.pattern === '') continue;
-        catalog.resolve(subscription);
-        if (!slice.isExhausted) continue;
-        await slice.yield();
-        if (!this.#options.log.isLeader) return;
-      }
-    }
+  /** Loading does not wait for patterns, because a slow one would hold up every group. */
+  protected prepare(): Promise<void> {
+    return Promise.resolve();
   }
 
   protected onLoaded(): void {
@@ -379,7 +364,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.#sessions.touch(group, poll.member, nowMs);
     const request = pollAsJoin(state, poll);
     const deferRebalance = this.#shouldDeferRebalance(group);
-    const join = request && decideJoin(state, request, this.#catalog(), { deferRebalance });
+    const join = request && decideJoin(state, request, this.#catalog(group), { deferRebalance });
     if (join?.kind === 'rejected') return join;
     if (join !== undefined && join.records.length > 0) {
       this.#checkGroupLimit(group);
@@ -421,18 +406,20 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   #runPendingRebalances(): void {
-    for (const group of this.#pendingRebalances) {
+    for (const group of [...this.#pendingRebalances]) {
       if (!this.writer.isWritable) return;
       this.#pendingRebalances.delete(group);
       const state = this.state.get(group) ?? emptyGroup(group);
-      this.#apply(group, decideRebalance(state, this.#catalog()).records);
+      this.#apply(group, decideRebalance(state, this.#catalog(group)).records);
     }
   }
 
   #removeMembers(state: GroupState, members: readonly string[], done?: CommitCallback): void {
     const deferRebalance = this.#shouldDeferRebalance(state.group);
     if (deferRebalance) this.#deferRebalance(state);
-    const { records } = decideRemoval(state, members, this.#catalog(), { deferRebalance });
+    const { records } = decideRemoval(state, members, this.#catalog(state.group), {
+      deferRebalance,
+    });
     this.#apply(state.group, records, done);
   }
 
@@ -486,8 +473,15 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.isReady ? this.state.get(group) : undefined;
   }
 
-  #catalog(): TopicCatalog {
-    return topicCatalog(this.#options.image());
+  /** If a decision finds a pattern still being matched, the group is rebalanced again later. */
+  #catalog(group: string): TopicCatalog {
+    return topicCatalog(this.#options.image(), {
+      match: (pattern) => {
+        const matched = this.#options.patterns.match(pattern);
+        if (matched === undefined) this.#pendingRebalances.add(group);
+        return matched;
+      },
+    });
   }
 
   #log(

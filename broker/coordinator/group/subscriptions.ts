@@ -1,16 +1,5 @@
-/**
- * Resolves member subscriptions, which are topic names and a pattern, to topics.
- *
- * Patterns come from clients, and a short one can keep a backtracking engine such as JavaScript's
- * busy for minutes. They are matched with RE2, whose running time is linear in the name's length.
- */
-import { RE2JS, RE2JSException } from 're2js';
-import {
-  emptyImage,
-  type MetadataImage,
-  type TopicImage,
-  topicNamed,
-} from '../../../proto/metadata/image.ts';
+/** Resolves member subscriptions, which are topic names and a pattern, to topics. */
+import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import { AclIndex, parseRole } from '../../security/core/acl-index.ts';
 import type { AssignableTopic } from './core/assignors.ts';
@@ -20,29 +9,26 @@ import {
   type ClassicMember,
   type GroupState,
   type PartitionKey,
+  parsePartitionKey,
   partitionKey,
   type Subscription,
 } from './core/group-state.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
-
-const maxPatternLength = 1_000;
-/** Length alone is no limit: a short pattern with `{n}` can expand to 200,000 instructions. */
-const maxPatternCost = 500;
-/** Unicode classes and case-folded ranges beyond ASCII take milliseconds each to compile. */
-const unicodeSyntax = /\\[pP]|-(?:\\x\{|\\?\P{ASCII})/gu;
-const unicodeCost = 100;
-/** Quoted text, an escape, a character class, a repetition count, or any other character. */
-const patternToken =
-  /\\Q.*?(?:\\E|$)|\\[pPx]\{\^?\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]?|\{(\d+),?(\d*)\}|\(\?[a-zA-Z-]*\)|./gs;
+import { compilePattern, type PatternMatcher } from './patterns.ts';
 
 /**
  * Creates a catalog that resolves each distinct subscription once, however many members share it.
+ * Without `patterns`, it resolves only topic names.
  */
-export function topicCatalog(image: MetadataImage): TopicCatalog {
+export function topicCatalog(
+  image: MetadataImage,
+  patterns?: Pick<PatternMatcher, 'match'>,
+): TopicCatalog {
   const resolved = new Map<string, readonly AssignableTopic[]>();
   let acls: AclIndex | undefined;
+  const match = ({ pattern }: Subscription) => (pattern === '' ? [] : patterns?.match(pattern));
   const matchVisible = (subscription: Subscription): TopicImage[] => {
-    const matched = matchTopics(subscription, image.topics);
+    const matched = [...(match(subscription) ?? [])].flatMap((id) => image.topics.get(id) ?? []);
     const { subscriber } = subscription;
     if (subscriber === undefined) return matched;
     acls ??= new AclIndex(image.acls.values());
@@ -53,6 +39,7 @@ export function topicCatalog(image: MetadataImage): TopicCatalog {
     return matched.filter(({ name }) => acls?.allows(subject, 'describe', 'topic', name));
   };
   return {
+    isPending: (subscription) => match(subscription) === undefined,
     resolve(subscription) {
       const key = JSON.stringify(subscription);
       const topics =
@@ -68,17 +55,24 @@ export function topicCatalog(image: MetadataImage): TopicCatalog {
 }
 
 /**
- * Returns a test for groups that subscribe to a topic created, deleted, resized, hidden or revealed
- * between images.
+ * Returns a test for groups that may subscribe to a topic created, deleted, resized, hidden or
+ * revealed between images.
  */
 export function affectedByTopicChange(
   before: MetadataImage,
   after: MetadataImage,
+  patterns: PatternMatcher,
 ): (group: GroupState) => boolean {
-  const [previous, current] = [topicCatalog(before), topicCatalog(after)];
+  const [previous, current] = [topicCatalog(before, patterns), topicCatalog(after, patterns)];
+  // The matcher knows only current topics, so any pattern may have matched a deleted one.
+  const hasDeletion = after.topics
+    .changesSince(before.topics)
+    .some((change) => change.after === undefined);
   return ({ members }) =>
     [...members.values()].some(
       ({ subscription }) =>
+        (hasDeletion && subscription.pattern !== '') ||
+        current.isPending(subscription) ||
         !areSameTopics(previous.resolve(subscription), current.resolve(subscription)),
     );
 }
@@ -95,7 +89,12 @@ export function groupTopics(group: GroupState, image: MetadataImage): Set<TopicI
   // Equal subscriptions resolve to the same array, so the set visits each only once.
   const catalog = topicCatalog(image);
   const resolved = new Set(subscriptions.map((subscription) => catalog.resolve(subscription)));
-  return new Set([...resolved].flatMap((topics) => topics.map(({ topicId }) => topicId)));
+  const ids = new Set([...resolved].flatMap((topics) => topics.map(({ topicId }) => topicId)));
+  // What a pattern has matched shows in the target assignment.
+  for (const { subscription, target } of group.members.values())
+    if (subscription.pattern !== '')
+      for (const key of target) ids.add(parsePartitionKey(key).topicId);
+  return ids;
 }
 
 /** The existing partitions in a classic member's assignment. Empty if the assignment is opaque. */
@@ -136,74 +135,4 @@ function subscribedTopics(
     found.set(name, { topicId, name, partitions: topic.partitions.size });
   }
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-}
-
-type Topics = MetadataImage['topics'];
-
-const matchCache = new WeakMap<Subscription, { topics: Topics; matched: Set<TopicId> }>();
-
-/**
- * Returns the topics that match the subscription's pattern. Every rebalance, topic creation and
- * group description needs this for all members, so the pattern only runs on names that differ from
- * the previous call's. The cache never changes the result, in whatever order images are passed.
- */
-function matchTopics(subscription: Subscription, topics: Topics): TopicImage[] {
-  if (subscription.pattern === '') return [];
-  const cached = matchCache.get(subscription);
-  const matched = cached?.matched ?? new Set<TopicId>();
-  // The compiled pattern is not cached, because its DFA can grow to megabytes.
-  let pattern: CompiledPattern | undefined;
-  for (const { key, before, after } of topics.changesSince(cached?.topics ?? emptyImage.topics)) {
-    const name = after?.name;
-    if (name === before?.name) continue;
-    pattern ??= compilePattern(subscription.pattern);
-    if (name !== undefined && pattern.kind === 'pattern' && pattern.matches(name)) matched.add(key);
-    else matched.delete(key);
-  }
-  matchCache.set(subscription, { topics, matched });
-  return [...matched].flatMap((id) => topics.get(id) ?? []);
-}
-
-type CompiledPattern =
-  | { readonly kind: 'pattern'; matches(name: string): boolean }
-  | { readonly kind: 'invalid'; readonly reason: string };
-
-/** Compiles a pattern that must match a whole topic name. */
-export function compilePattern(text: string): CompiledPattern {
-  if (text.length > maxPatternLength)
-    return { kind: 'invalid', reason: `longer than ${maxPatternLength} characters` };
-  if (patternCost(text) > maxPatternCost)
-    return {
-      kind: 'invalid',
-      reason: `too complex: it expands to more than ${maxPatternCost} terms; use smaller {n} counts or fewer Unicode classes`,
-    };
-  try {
-    const regex = RE2JS.compile(text);
-    return { kind: 'pattern', matches: (name) => regex.testExact(name) };
-  } catch (error) {
-    if (error instanceof RE2JSException) return { kind: 'invalid', reason: error.message };
-    throw error;
-  }
-}
-
-/** Estimates a pattern's size with its repetitions written out, without the cost of compiling it. */
-function patternCost(text: string): number {
-  let cost = unicodeCost * (text.match(unicodeSyntax)?.length ?? 0);
-  /** The cost at each open parenthesis, and at the start of the term that a count would repeat. */
-  const groupStarts: number[] = [];
-  let termStart = cost;
-  for (const [token, min, max] of text.matchAll(patternToken)) {
-    if (min !== undefined)
-      cost += Math.max(1, cost - termStart) * (Math.max(1, Number(max || min)) - 1);
-    else if (token === '(') groupStarts.push(cost++);
-    else if (token === ')') termStart = groupStarts.pop() ?? 0;
-    // These start no term, so a count after them still applies to the one before.
-    else if (/^(?:[*+?]|\(\?|\\Q\\E)/.test(token)) cost++;
-    else {
-      termStart = cost;
-      cost += token.startsWith('\\Q') ? token.length : 1;
-    }
-    if (cost > maxPatternCost) break;
-  }
-  return cost;
 }

@@ -146,6 +146,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     if (this.#inFlight.length === 0) return true;
     return (
       this.#isPipelining &&
+      !this.#options.isBacklogged(this.#socket.remote) &&
       this.#inFlight.length < limits.maxKafkaPipelinedRequests &&
       this.#inFlightBytes < limits.maxKafkaPipelinedBytes
     );

@@ -29,6 +29,8 @@ export interface DispatcherOptions extends SaslOptions {
   readonly logger: Logger;
   /** The number of partitions in the cluster. */
   readonly partitionCount: () => number;
+  /** Whether a connection's next produce request must wait for its earlier ones. */
+  readonly isBacklogged: (connection: string) => boolean;
 }
 
 interface DispatchedRequest {

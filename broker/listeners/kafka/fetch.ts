@@ -24,8 +24,7 @@ import {
   toPartitionRef,
   toTopicRef,
 } from './partitions.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
 
 type Request = RequestOf<typeof fetchApi>;
 type Response = ResponseOf<typeof fetchApi>;
@@ -41,6 +40,8 @@ interface PlannedRead extends PartitionRead {
 /** Clients ask for 50 MiB by default, which a few slow readers could use to fill the node's budget. */
 const maxFetchBytes = 8 * 1024 * 1024;
 const diskTimeoutMs = 30_000;
+/** Each connection's latest read that returned records. */
+const lastServed = new WeakMap<KafkaPeer, PartitionRead>();
 
 export function registerFetch(router: KafkaRouter, api: BrokerApi): void {
   router.register(fetchApi, {
@@ -66,8 +67,10 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
   if (request.sessionEpoch > 0) return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND };
   const reads = planReads(api.routing, request);
   const maxBytes = Math.min(Math.max(1, request.maxBytes), maxFetchBytes);
+  const first = firstInTurn(reads, lastServed.get(context.peer));
+  const partitions = rotate(reads, first);
   const results = await fetchWithoutEmptyBatches(api.fetch, context, {
-    partitions: reads,
+    partitions,
     // Only a client with a rack is ever sent to a follower. Any other has missed a leader change.
     level: request.rackId === '' ? 'leader' : 'any',
     onDenied: 'fail-partition',
@@ -76,8 +79,10 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
     maxBytes,
     maxResponseBytes: Math.max(1, request.maxBytes) + reads.length * partitionOverheadBytes,
   });
+  const served = partitions[results.findLastIndex(({ batchBytes }) => batchBytes > 0)];
+  if (served !== undefined) lastServed.set(context.peer, served);
   const nextRead = resultReader(reads);
-  const nextResult = resultReader(results);
+  const nextResult = resultReader(rotate(results, -first));
   const hints = new LeaderHints(api.routing);
   const responses = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
@@ -85,6 +90,27 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
     partitions: partitions.map(() => partitionResponse(nextRead(), nextResult(), hints)),
   }));
   return { responses, nodeEndpoints: hints.endpoints() };
+}
+
+/**
+ * A client that has consumed its last response continues after the partition that ended it. Some
+ * clients never change their order, so a backlog in one partition would starve the later ones.
+ */
+function firstInTurn(reads: readonly PartitionRead[], last: PartitionRead | undefined): number {
+  return (
+    1 +
+    reads.findIndex(
+      ({ topic, topicId, partition, offset }) =>
+        partition === last?.partition &&
+        topic === last.topic &&
+        topicId === last.topicId &&
+        offset > last.offset,
+    )
+  );
+}
+
+function rotate<Item>(items: readonly Item[], first: number): Item[] {
+  return items.slice(first).concat(items.slice(0, first));
 }
 
 function planReads(
@@ -97,13 +123,13 @@ function planReads(
     return partitions.map(
       ({ partition, fetchOffset, currentLeaderEpoch, partitionMaxBytes }): PlannedRead => {
         const read = {
-          ...toPartitionRef(ref, partition),
           // A negative offset is below the log start, and fails as out of range.
           offset: fetchOffset as Offset,
           leaderEpoch: toKnownEpoch(currentLeaderEpoch),
           maxBytes: Math.max(1, partitionMaxBytes),
           readUncommitted: isolationLevel === 0,
           listsAborts: true,
+          ...toPartitionRef(ref, partition),
         };
         const redirectTo = rackId === '' ? undefined : routing.nearbyFollower(read, rackId);
         if (redirectTo === undefined && !isInternal) return read;

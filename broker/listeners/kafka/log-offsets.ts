@@ -56,10 +56,10 @@ function alwaysFailing(error: HighwaterError): NextResult {
 function listQueries({ topics, isolationLevel }: ListRequest): OffsetQuery[] {
   return topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => ({
-      ...toPartitionRef(toTopicRef(name), partitionIndex),
       leaderEpoch: toKnownEpoch(currentLeaderEpoch),
       readUncommitted: isolationLevel === 0,
       target: timestamp >= 0 ? timestamp : (specialTargets.get(timestamp) ?? noRecord),
+      ...toPartitionRef(toTopicRef(name), partitionIndex),
     })),
   );
 }
@@ -88,9 +88,9 @@ function listResponse(
 function epochQueries({ topics }: EpochRequest): OffsetQuery[] {
   return topics.flatMap(({ topic, partitions }) =>
     partitions.map((query) => ({
-      ...toPartitionRef(toTopicRef(topic), query.partition),
       leaderEpoch: toKnownEpoch(query.currentLeaderEpoch),
       target: { endOfEpoch: leaderEpoch(Math.max(0, query.leaderEpoch)) },
+      ...toPartitionRef(toTopicRef(topic), query.partition),
     })),
   );
 }

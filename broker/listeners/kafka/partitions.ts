@@ -22,7 +22,10 @@ export function toKafkaTopicName(name: string): string {
   return name === groupsTopic ? kafkaOffsetsTopic : name;
 }
 
-/** The index needs no validation: a negative one is looked up and not found, like any other. */
+/**
+ * The index needs no validation: a negative one is looked up and not found, like any other.
+ * Spread the result last: V8 is slow to add properties to an object that starts with a spread.
+ */
 export function toPartitionRef({ topic, topicId }: TopicRef, index: number): PartitionRef {
   return { topic, topicId, partition: index as PartitionNumber };
 }

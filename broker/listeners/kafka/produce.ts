@@ -108,10 +108,10 @@ function produce(
     outline.push({ name, topicId, partitionCount: partitionData.length });
     for (const { index, records } of partitionData)
       partitions.push({
-        ...toPartitionRef(topic, index),
         data: records,
         transactionalId,
         verifyOnly,
+        ...toPartitionRef(topic, index),
       });
   }
   const pending = api.produce.produce(context, {

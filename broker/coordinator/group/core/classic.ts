@@ -11,6 +11,7 @@
  */
 
 import { copyUnpooled, totalLength } from '../../../../proto/model/buffer-retention.ts';
+import { limits } from '../../../../proto/model/limits.ts';
 import { consumerProtocolType, decodeSubscription } from './consumer-protocol.ts';
 import {
   type ClassicHead,
@@ -167,6 +168,43 @@ export function decideClassicRemoval(group: GroupState, members: ReadonlySet<str
   return decided([head, ...removals]);
 }
 
+/** What a member counts towards the limit of its shard. */
+export function storedBytes(group: string, member: ClassicMember | undefined): number {
+  return member === undefined ? 0 : metadataBytes(group, member) + member.assignment.length;
+}
+
+/** The change in `storedBytes` that one decision's records will make. */
+export function addedBytes(
+  { group, classicMembers }: GroupState,
+  records: readonly GroupRecord[],
+): number {
+  let bytes = 0;
+  for (const record of records) {
+    if (record.kind === 'member-removed')
+      bytes -= storedBytes(group, classicMembers.get(record.member));
+    if (record.kind === 'classic-member')
+      bytes +=
+        storedBytes(group, record.member) -
+        storedBytes(group, classicMembers.get(record.member.member));
+  }
+  return bytes;
+}
+
+/** Rejects a decision that would grow a shard, which now stores `shardBytes`, beyond its limit. */
+export function limitShardBytes(
+  group: GroupState,
+  decision: Decided | Rejection,
+  shardBytes: number,
+): Decided | Rejection {
+  if (decision.kind === 'rejected') return decision;
+  const bytes = shardBytes + addedBytes(group, decision.records);
+  if (bytes <= Math.max(shardBytes, limits.maxShardClassicBytes)) return decision;
+  return rejected(
+    'GROUP_MAX_SIZE_REACHED',
+    `the classic groups of this __groups partition would have ${bytes} bytes of metadata and assignments; expected at most ${limits.maxShardClassicBytes}`,
+  );
+}
+
 /** How long the `joining` and `syncing` phases may each last. */
 export function phaseTimeoutMs(group: GroupState): number {
   return Math.max(
@@ -243,6 +281,17 @@ function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
   );
 }
 
+function metadataBytes(
+  group: string,
+  { member, instance, clientId, protocols }: Omit<ClassicMember, 'assignment'>,
+): number {
+  let bytes =
+    overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instance, clientId]));
+  for (const { name, metadata } of protocols)
+    bytes += overheadBytes.protocol + Buffer.byteLength(name) + metadata.length;
+  return bytes;
+}
+
 function checkLimits(
   { group }: GroupState,
   join: ClassicJoin,
@@ -260,12 +309,7 @@ function checkLimits(
       `the member lists ${join.protocols.length} protocols; expected at most ${maxProtocols}`,
     );
   let bytes = 0;
-  for (const { member, instance, clientId, protocols } of [join, ...others]) {
-    bytes +=
-      overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instance, clientId]));
-    for (const { name, metadata } of protocols)
-      bytes += overheadBytes.protocol + Buffer.byteLength(name) + metadata.length;
-  }
+  for (const member of [join, ...others]) bytes += metadataBytes(group, member);
   if (others.length < maxMembers && bytes <= maxMetadataBytes) return undefined;
   return rejected(
     'GROUP_MAX_SIZE_REACHED',

@@ -20,6 +20,7 @@ import {
   type Subscription,
 } from './group-state.ts';
 import {
+  awaitsPatterns,
   countSubscribedPartitions,
   createDraft,
   diffToRecords,
@@ -146,7 +147,7 @@ export function decideJoin(
     return isAwaited?.(previous.member) ? instanceContested : memberReplaced;
   }
   if (previous !== undefined) draft.members.delete(previous.member);
-  draft.members.set(request.member, {
+  const member: Member = {
     member: request.member,
     instance: request.instance,
     clientHost: request.clientHost,
@@ -155,11 +156,14 @@ export function decideJoin(
     held: inheritPartitions(group, previous, request.member),
     target: previous?.target ?? new Set(),
     polling: request.polling,
-  });
+  };
+  draft.members.set(request.member, member);
   draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
   if (group.members.size === 0) draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
   // Never defer a subscription change: the member would briefly be assigned its old topics.
   const isDeferred = deferRebalance && (previous === undefined || !draft.needsNewTargets);
+  if (draft.needsNewTargets && awaitsPatterns(draft, catalog))
+    draft.members.set(request.member, { ...member, target: new Set() });
   const records = isDeferred ? diffToRecords(group, draft) : reconcile(group, draft, catalog);
   const mayBeFull =
     isDeferred || countTargetPartitions(draft.members.values()) >= maxGroupPartitions;

@@ -20,6 +20,8 @@ import {
 export interface TopicCatalog {
   /** The existing, non-internal topics that a subscription covers, sorted by name. */
   resolve(subscription: Subscription): readonly AssignableTopic[];
+  /** Whether the pattern is still being matched. Until then, `resolve` leaves its topics out. */
+  isPending(subscription: Subscription): boolean;
   /** Returns an error message if the pattern is not acceptable. */
   validatePattern(pattern: string): string | undefined;
 }
@@ -43,7 +45,7 @@ export function createDraft(group: GroupState): Draft {
 /** Moves the draft one step towards its target assignment, and returns the changes as records. */
 export function reconcile(group: GroupState, draft: Draft, catalog: TopicCatalog): GroupRecord[] {
   const generation = group.generation + 1;
-  if (draft.needsNewTargets) computeTargets(draft, catalog);
+  if (draft.needsNewTargets && !awaitsPatterns(draft, catalog)) computeTargets(draft, catalog);
   revokeUnwanted(draft, generation);
   assignUnheld(draft, generation, heldPartitions(draft), ({ target }) => target);
   return diffToRecords(group, draft);
@@ -66,6 +68,13 @@ export function reassignReleased(
   if (remainingCapacity(group) <= 0 && remainingCapacity(draft) > 0)
     assignUnheld(draft, generation, heldPartitions(draft), ({ target }) => target);
   return diffToRecords(group, draft);
+}
+
+/** Whether the group must keep its targets for now. Asks about every pattern, to start them all. */
+export function awaitsPatterns({ members }: Draft, catalog: TopicCatalog): boolean {
+  return Array.from(members.values(), ({ subscription }) =>
+    catalog.isPending(subscription),
+  ).includes(true);
 }
 
 function computeTargets(draft: Draft, catalog: TopicCatalog): void {

@@ -4,6 +4,7 @@ import { toPartitionKeys } from '../../../../broker/api/group/topic-partitions.t
 import {
   emptyGroup,
   type GroupState,
+  partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
@@ -22,13 +23,21 @@ function groupOf(members: number): GroupState {
   for (let at = 0; at < members; at++)
     group.members.set(`member ${at}`, {
       ...{ member: `member ${at}`, instance: '', clientHost: '' },
-      subscription: { topics: [], pattern: '.*' },
+      subscription: { topics: ['orders'], pattern: '' },
       ...{ sessionTimeoutMs: 15_000, held: new Map(), target: new Set() },
     });
   return group;
 }
 
 describe('group lag', () => {
+  it('covers every partition of a topic that a pattern has matched', () => {
+    const group = groupOf(1);
+    const target = new Set(image.topics.values().map(({ topicId }) => partitionKey(topicId, 0)));
+    for (const [id, member] of group.members)
+      group.members.set(id, { ...member, subscription: { topics: [], pattern: '.*' }, target });
+    expect(snapshotPositions(group, image)).toHaveLength(2_000);
+  });
+
   it('takes time proportional to the partition count, however many members subscribe', () => {
     const [entry, many] = [groupOf(1), groupOf(1_000)];
     expect(snapshotPositions(many, image)).toEqual(snapshotPositions(entry, image));

@@ -13,9 +13,9 @@ async function openShard(batches?: readonly Buffer[]) {
   const { classic } = loaded.shard;
   return {
     ...loaded,
-    join: (member: string, overrides: Partial<ClassicJoin> = {}) =>
+    join: (member: string, overrides: Partial<ClassicJoin> = {}, group = 'g') =>
       orCode(
-        classic.join('g', {
+        classic.join(group, {
           member,
           isNew: true,
           instance: '',
@@ -59,6 +59,21 @@ async function stableGroup() {
 }
 
 describe('classic groups', () => {
+  it('limits the member data of all groups together, also after a failover', async () => {
+    const large = { protocols: [{ name: 'range', metadata: Buffer.alloc(4_000_000) }] };
+    const full = 'GROUP_MAX_SIZE_REACHED';
+    const first = await openShard();
+    for (let at = 0; at < 8; at++) await first.settle(first.join('x', large, `g${at}`));
+    expect(await first.settle(first.join('x', large))).toBe(full);
+    const { shard, join, settle } = await openShard(first.log.batches);
+    const assignments = new Map([['x', Buffer.alloc(2_000_000)]]);
+    expect(
+      await settle(orCode(shard.classic.sync('g0', { member: 'x', generation: 1, assignments }))),
+    ).toBe(full);
+    await settle(shard.removeMembers('g0', [{ member: 'x', instance: '' }]));
+    expect(await settle(join('x', large))).toMatchObject({ generation: 1 });
+  });
+
   it('starts a generation when all have rejoined, and lists the members only to the leader', async () => {
     const { join, beat, settle } = await stableGroup();
     const third = join('z');

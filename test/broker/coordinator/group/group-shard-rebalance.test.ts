@@ -1,10 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
-import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { totalLength } from '../../../../proto/model/buffer-retention.ts';
-import type { Clock } from '../../../../proto/runtime/clock.ts';
-import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { after, state } from '../../../proto/metadata/metadata-builders.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
 import { FakeConnection, loadShard } from './shard-fixture.ts';
@@ -124,43 +121,34 @@ describe('group coordinator under a write backlog', () => {
   });
 });
 
-describe('group coordinator loading its log', () => {
-  it('yields to the event loop between slow subscription patterns', async () => {
-    const { time, log, shard } = await loadShard();
-    for (let at = 0; at < 5; at++) {
-      const subscription = { topics: [], pattern: `other-${at}` };
-      shard.join(`g${at % 2}`, joinRequest(`m${at}`, [], { subscription }), new FakeConnection());
-    }
-    await time.advance(1);
-    const plain = imageWithTopics({ a: 1 });
-    const topic = topicNamed(plain, 'a');
-    if (topic === undefined) throw new Error('no topic');
-    let nowMs = 0;
-    const triedAt: number[] = [];
-    const costly = {
-      ...topic,
-      get name() {
-        nowMs += 100;
-        triedAt.push(time.executedCount);
-        return 'a';
-      },
-    };
-    const image = { ...plain, topics: plain.topics.set(topic.topicId, costly) };
-    const clock: Clock = {
-      now: () => nowMs,
-      wall: () => nowMs,
-      after: (ms, callback) => time.clock.after(ms, callback),
-      soon: (callback) => time.clock.soon(callback),
-    };
-    const next = new GroupShard({
-      log,
-      clock,
-      image: () => image,
-      logger: silentLogger,
-      onFailed() {},
-    });
-    await time.complete(next.load(), 1_000);
-    expect(next.isReady).toBe(true);
-    expect([triedAt.length, new Set(triedAt).size]).toEqual([5, 5]);
+describe('group coordinator with a slow pattern', () => {
+  const names = Array.from({ length: 10 }, (_, at) => `${at}`.padEnd(249, 'x'));
+  const image = imageWithTopics(Object.fromEntries(['a', ...names].map((name) => [name, 1])));
+  const matching = (pattern: string) =>
+    joinRequest('m', [], { subscription: { topics: [], pattern } });
+  const slow = matching('.{2,400}');
+  const targetSizes = (shard: GroupShard) =>
+    Array.from(shard.peekAll(), ({ members }) => members.get('m')?.target.size);
+
+  it('drops the old topics at once, and serves other groups until it can assign the new ones', async () => {
+    const { time, shard, runFor } = await loadShard([], () => image);
+    shard.join('slow', joinRequest('m', ['a']), new FakeConnection());
+    shard.join('slow', slow, new FakeConnection());
+    await time.advance(15);
+    shard.join('quick', matching('a'), new FakeConnection());
+    expect(targetSizes(shard)).toEqual([0, 1]);
+    await runFor(600);
+    expect(targetSizes(shard)).toEqual([10, 1]);
+  });
+
+  it('is ready at once after a failover, and keeps the assignment until the pattern is matched', async () => {
+    const first = await loadShard([], () => image);
+    first.shard.join('slow', slow, new FakeConnection());
+    await first.runFor(600);
+    const grown = imageWithTopics(Object.fromEntries(names.map((name) => [name, 2])));
+    const { shard, runFor } = await loadShard(first.log.batches, () => grown);
+    expect([shard.isReady, targetSizes(shard)]).toEqual([true, [10]]);
+    await runFor(600);
+    expect(targetSizes(shard)).toEqual([20]);
   });
 });

@@ -2,6 +2,7 @@
 import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
+import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
@@ -84,6 +85,7 @@ export async function loadShard(
     log,
     clock,
     image: imageNow,
+    patterns: new PatternMatcher(clock, imageNow),
     busyBytes,
     logger: silentLogger,
     onFailed: (code) => failures.push(code),

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { PartitionCoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
 import { retainedBytes, totalLength } from '../../../../proto/model/buffer-retention.ts';
@@ -39,6 +40,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
       clock,
       image: () => image,
+      patterns: new PatternMatcher(clock, () => image),
       logger: silentLogger,
       onFailed: (code) => failures.push(code),
     });
@@ -181,6 +183,7 @@ describe('coordinator lease', () => {
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,
         image: () => clusterOf(1, 2, 3),
+        patterns: new PatternMatcher(world.clock, () => clusterOf(1, 2, 3)),
         logger: silentLogger,
         onFailed: () => undefined,
       });

@@ -94,12 +94,30 @@ describe('a Kafka connection', () => {
     expect((await run(latest)).topics[0]?.partitions[0]?.offset).toBe(2);
   });
 
-  it('slows down an acks=0 producer that outruns the disk, and drops none of its writes', async () => {
-    const { run, kafka, traffic } = await setUp();
+  it('slows down acks=0 producers that outrun the disk, and drops none of their writes', async () => {
+    const { run, connect, traffic } = await setUp();
     const request = { ...write('t', 1_000_000), acks: 0 };
-    for (let count = 0; count < 50; count++) kafka.sendOnly(produceApi, 9, request);
-    await run(kafka.send(apiVersionsApi, 4, {}));
-    expect(traffic.producedRecords).toBe(50);
+    const producers: KafkaTestClient[] = [];
+    while (producers.length < 20) producers.push(await connect());
+    for (const kafka of producers)
+      for (let count = 0; count < 17; count++) kafka.sendOnly(produceApi, 9, request);
+    await run(Promise.all(producers.map((kafka) => kafka.send(apiVersionsApi, 4, {}))));
+    expect(traffic.producedRecords).toBe(20 * 17);
+  });
+
+  it('spreads a request of many writes over ticks, and keeps later writes behind it', async () => {
+    const { time, run, kafka, traffic } = await setUp();
+    const partitionData = Array.from({ length: 2_500 }, () => ({ records: batchOf(1) }));
+    const ticks = new Set<number>();
+    const record = traffic.recordProduce.bind(traffic);
+    traffic.recordProduce = (...counts) => {
+      ticks.add(time.executedCount);
+      record(...counts);
+    };
+    kafka.sendOnly(produceApi, 9, { acks: 0, topicData: [{ name: 't', partitionData }] });
+    const { responses } = await run(kafka.send(produceApi, 9, write('t', 1)));
+    expect(responses).toMatchObject([{ partitionResponses: [{ baseOffset: 2_500 }] }]);
+    expect(ticks.size).toBeGreaterThanOrEqual(3);
   });
 
   it('is released at once when the client leaves during a long poll', async () => {

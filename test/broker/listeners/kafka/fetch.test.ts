@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
-import { fetchApi } from '../../../../proto/kafka/messages/records.ts';
+import { fetchApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
 import { zeroUuid } from '../../../../proto/kafka/schema.ts';
 import { batchHeaders } from '../../../../proto/records/batch-header.ts';
 import { fetchRequest, recordsFixture, timedBatch } from './records-fixture.ts';
@@ -10,6 +10,43 @@ const batchesOf = (result: { records: Buffer } | undefined) => [
 ];
 
 describe('Fetch', () => {
+  it.each(['keeps', 'rotates'])(
+    'serves partitions in turn to a client that %s its order',
+    async (habit) => {
+      const { client, run, time, connect } = await recordsFixture();
+      await run(client.admin.createTopic({ name: 'wide', assignment: [[2], [2], [2]] }));
+      await time.advance(500);
+      const kafka = await connect();
+      const partitionData = [0, 0, 1, 1, 2, 2].map((index) => ({
+        index,
+        records: timedBatch([1]),
+      }));
+      await run(
+        kafka.send(produceApi, 12, {
+          acks: -1,
+          timeoutMs: 1_000,
+          topicData: [{ name: 'wide', partitionData }],
+        }),
+      );
+      const served: number[] = [];
+      for (let round = 0; round < 4; round++) {
+        const order = [0, 1, 2].map((at) => (habit === 'keeps' ? at : (at + round) % 3));
+        const partitions = order.map((partition) => ({
+          partition,
+          fetchOffset: served.filter((other) => other === partition).length,
+        }));
+        const { responses } = await run(
+          kafka.send(fetchApi, 12, { maxBytes: 1, topics: [{ topic: 'wide', partitions }] }),
+        );
+        const results = responses[0]?.partitions ?? [];
+        expect(results.map(({ partitionIndex }) => partitionIndex)).toEqual(order);
+        for (const result of results)
+          if (batchesOf(result).length > 0) served.push(result.partitionIndex);
+      }
+      expect(served).toEqual([0, 1, 2, 0]);
+    },
+  );
+
   it('waits for min_bytes, and returns the first batch whole whatever the limits', async () => {
     const { connect, produce, fetch, time } = await recordsFixture();
     const polling = (await connect()).send(fetchApi, 12, {

@@ -1,9 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  compilePattern,
-  topicCatalog,
-} from '../../../../broker/coordinator/group/subscriptions.ts';
+import { compilePattern, PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
 import {
@@ -13,6 +10,7 @@ import {
   topicWith,
   uuid,
 } from '../../../proto/metadata/metadata-builders.ts';
+import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 
 const orders = topicNamed(after(clusterOf(1), topicWith(state([1]))), 'orders');
 
@@ -30,13 +28,30 @@ function withTopic(image: MetadataImage, id: number, name: string, read: string[
   return { ...image, topics: image.topics.set(topic.topicId, topic) };
 }
 
-describe('topicCatalog', () => {
+describe('PatternMatcher', () => {
+  it('tests a few names at a time against slow patterns, and stops when they are unused', async () => {
+    const read: string[] = [];
+    let image = clusterOf(1);
+    for (let id = 1; id <= 50; id++) image = withTopic(image, id, `${id}`.padEnd(249, 'x'), read);
+    const time = new VirtualTime();
+    const matcher = new PatternMatcher(time.clock, () => image);
+    for (const pattern of ['a.{490}', 'b.{490}', 'c.{490}'])
+      expect(matcher.match(pattern)).toBeUndefined();
+    expect(read).toHaveLength(2);
+    await time.advance(15);
+    expect(read).toHaveLength(4);
+    matcher.retain(['c.{490}']);
+    await time.advance(1_000);
+    expect([read.length, matcher.match('c.{490}')]).toEqual([54, new Set()]);
+  });
+
   it('matches a pattern against each topic name only once across metadata versions', () => {
-    const subscription = { topics: [], pattern: 'shop.*' };
-    const namesIn = (image: MetadataImage) =>
-      topicCatalog(image)
-        .resolve(subscription)
-        .map(({ name }) => name);
+    let current = clusterOf(1);
+    const matcher = new PatternMatcher(new VirtualTime().clock, () => current);
+    const namesIn = (image: MetadataImage) => {
+      current = image;
+      return Array.from(matcher.match('shop.*') ?? [], (id) => image.topics.get(id)?.name).sort();
+    };
     const read: string[] = [];
     const first = withTopic(withTopic(clusterOf(1), 1, 'other', read), 2, 'shop-a');
     const more = withTopic(first, 3, 'shop-b');
