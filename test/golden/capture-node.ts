@@ -5,6 +5,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { writeLevelTwoState } from './level-two-state.ts';
 
 /** What the node acknowledged, and so what its directory must contain. */
 export interface NodeExpectation {
@@ -95,6 +96,8 @@ async function fill(node: ProcessNode): Promise<NodeExpectation> {
     const { clusterId, voters, featureLevel } = await client.admin.describeCluster();
     const storageId = voters[0]?.storageId ?? '';
     const topics = { [topic]: { ...singleReplica.config, ...config } };
+    await writeLevelTwoState(client, node.grpc);
+    await node.kill('SIGKILL');
     return { clusterId, storageId, featureLevel, topics, records, committed, end: records.length };
   } finally {
     await client.close();

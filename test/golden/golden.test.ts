@@ -16,6 +16,7 @@ import {
   unpackDirectory,
   wideTopic,
 } from './capture-node.ts';
+import { expectLevelTwoState } from './level-two-state.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
 
@@ -36,6 +37,7 @@ describe.each(levels)('compatibility with data recorded by %s', (level) => {
       const client = await connect({ brokers: [node.grpc] });
       try {
         await expectKept(client, expected);
+        if (expected.featureLevel >= 2) await expectLevelTwoState(client);
       } finally {
         await client.close();
       }
@@ -88,7 +90,7 @@ const requiredKinds = [
 ];
 
 /** The number of public gRPC methods at each level. */
-const methodCounts: Readonly<Record<string, number>> = { 'level-1': 31 };
+const methodCounts: Readonly<Record<string, number>> = { 'level-1': 31, 'level-2': 54 };
 
 async function expectKept(client: Client, expected: NodeExpectation): Promise<void> {
   const cluster = await client.admin.describeCluster();

@@ -1,10 +1,13 @@
 /** A workload that calls every public gRPC method, including some calls that fail. */
 
+import { once } from 'node:events';
 import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { leaderRateSetting } from '../../proto/model/broker-settings.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { offset, revision } from '../../proto/model/offset.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
@@ -23,6 +26,9 @@ export async function callEveryMethod(brokers: readonly string[]): Promise<void>
     await changeTopics(client);
     await writeAndRead(client);
     await useGroup(client);
+    await useTransactions(client);
+    await useLocks(client);
+    await changeAccess(client);
     const leader = await waitForLeader(client, topicPartition, 3);
     await plainCalls(brokers[leader - 1] ?? '');
     await administerCluster(client, leader);
@@ -77,6 +83,42 @@ async function useGroup(client: Client): Promise<void> {
   await client.groups.delete(group);
 }
 
+async function useTransactions(client: Client): Promise<void> {
+  const transactionalId = 'golden-teller';
+  await using producer = client.producer({ transactionalId });
+  await producer.transaction((tx) => tx.send({ ...topicPartition, value: 'committed' }));
+  const aborted = producer.transaction(async (tx) => {
+    await tx.send({ ...topicPartition, value: 'aborted' });
+    await client.transactions.list();
+    await client.transactions.describe(transactionalId);
+    await client.transactions.abort(transactionalId);
+  });
+  await Promise.allSettled([aborted]);
+}
+
+async function useLocks(client: Client): Promise<void> {
+  const name = 'golden-lock';
+  await using producer = client.producer();
+  const lock = await client.lock(name);
+  await lock.fence(topic);
+  await producer.send({ ...topicPartition, value: 'guarded' }, { guard: lock });
+  await client.locks.list();
+  await client.locks.describe(name);
+  for await (const holder of client.watchLock(name)) if (holder !== undefined) break;
+  await lock.release();
+  // A holder learns of a revocation when it next renews its lease.
+  const revoked = await client.lock(name);
+  await Promise.all([once(revoked.signal, 'abort'), client.locks.release(revoked)]);
+}
+
+async function changeAccess({ admin: { acls, quotas, users } }: Client): Promise<void> {
+  const principal = 'User:golden';
+  await users.set('golden', { password: 'golden-password' });
+  await acls.grant({ principal, topic, operations: ['read'] });
+  await quotas.set(principal, { connections: 7 });
+  await Promise.all([users.list(), acls.list(), quotas.list()]);
+}
+
 /** Calls the unary methods directly, as a client in another language would. */
 async function plainCalls(leader: string): Promise<void> {
   const channel = new GrpcConnector({ clock: nodeClock }).connect(leader, 'golden');
@@ -92,6 +134,16 @@ async function plainCalls(leader: string): Promise<void> {
     await channel.unary(
       metadataService.getMetadata,
       { topics: [topic], minRevision: revision(1), linearizable: true },
+      { deadlineMs },
+    );
+    await channel.unary(
+      adminService.previewFeatures,
+      { requestId: 'preview', level: 0 },
+      { deadlineMs },
+    );
+    await channel.unary(
+      adminService.alterBroker,
+      { requestId: 'throttle', set: new Map([[leaderRateSetting, '1000000']]), reset: [] },
       { deadlineMs },
     );
   } finally {

@@ -23,6 +23,12 @@ it('transactions stay atomic and committed reads stay exact under faults', async
   expect(reached.has('transactions audited')).toBe(true);
 });
 
+it('Kafka clients, transactions, locks and ACLs keep their invariants in one simulated cluster', async () => {
+  const variants = ['kafka', 'kafka-groups', 'transactions', 'locks', 'acls'] as const;
+  const reached = await runSeeds(1, 60, { variants });
+  expect(reached.has('transactions audited')).toBe(true);
+});
+
 it('a simulated cluster loses no acknowledged record to lost page caches or disk rollbacks', async () => {
   const reached = await runSeeds(1, 20, { variants: ['going-back'] });
   expect(reached.get('disk rolled back')).toBeGreaterThan(0);
