@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
 import { createFaultyMachine, type FaultInjector } from './faults/faulty-machine.ts';
@@ -216,6 +218,9 @@ export class Cluster implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.#stop.abort();
+    // kafkajs resolves `disconnect` before its sockets have closed, and logs a reset as an error.
+    // The close takes a tick each to be sent, received and answered.
+    for (let tick = 0; tick < 3; tick++) await yieldToEventLoop(nodeClock);
     await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
     if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
   }

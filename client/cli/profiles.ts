@@ -42,6 +42,9 @@ export function applyProfile(
   const overlaid = { ...environment };
   for (const [option, variable] of profileVariables)
     overlaid[variable] = profile[option] ?? (hasOwnCluster ? undefined : environment[variable]);
+  // A saved password belongs to the saved user.
+  if (context.has('user') && context.option('user') !== profile['user'])
+    overlaid['HIGHWATER_PASSWORD'] = hasOwnCluster ? undefined : environment['HIGHWATER_PASSWORD'];
   return overlaid;
 }
 

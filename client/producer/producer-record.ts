@@ -148,6 +148,11 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
     const error = findUnknownOption(record, recordNames, 'record');
     if (error !== undefined) return error;
   }
+  // Other extra fields are harmless, but ignoring this one would leave the write unguarded.
+  if ('guard' in record)
+    return invalidRequest(
+      'record.guard: pass the guard as an option, as in send(record, { guard })',
+    );
   if (!isBytes(key)) return invalidRequest('record.key: expected a string, bytes or null');
   if (!isBytes(value))
     return invalidRequest(

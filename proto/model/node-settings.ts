@@ -285,7 +285,7 @@ const definitions = {
   dashboard: define(
     oneOf('auto', 'on', 'off'),
     'auto',
-    'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only if both tokens-file and insecure-listen are set.',
+    'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only with both authentication and insecure-listen.',
   ),
   'dashboard-read-only': define(
     { kind: 'boolean' },

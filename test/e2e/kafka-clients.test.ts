@@ -197,3 +197,21 @@ describe.each([
     await cluster.ready();
   }, 60_000);
 });
+
+describe('a new test cluster', () => {
+  it('serves its first kafkajs consumer and closes without making it log an error', async () => {
+    await using fresh = await startCluster({ nodes: 1 });
+    const errors: string[] = [];
+    const consumer = new kafkajs.Kafka({
+      brokers: [...fresh.brokers],
+      connectionTimeout: patience.timeout,
+      logLevel: kafkajs.logLevel.ERROR,
+      logCreator: () => (entry) => errors.push(entry.log.message),
+    }).consumer({ groupId: 'first', maxWaitTimeInMs: 10 });
+    await consumer.subscribe({ topic: 'orders' });
+    await consumer.run({ eachMessage: () => Promise.resolve() });
+    await consumer.disconnect();
+    await fresh.close();
+    expect(errors).toEqual([]);
+  });
+});

@@ -47,6 +47,11 @@ describe('highwater lock', () => {
     expect((await lock('describe', 'a').done).text).toContain('Lock "a" is free');
   });
 
+  it('run explains a command that does not exist', async () => {
+    const { code, text } = await lock('run', 'missing', '--', 'echo hi').done;
+    expect([code, text]).toEqual([2, expect.stringContaining('command "echo hi" not found')]);
+  });
+
   it('run excludes others, and kills the command with its children when the lock is released', async () => {
     const holder = lock('run', 'b', '--ttl', '5s', '--value', 'blue', ...stubborn);
     await holder.started;

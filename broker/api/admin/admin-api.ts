@@ -102,6 +102,19 @@ const hasLevelTwoOptions: {
     assignment !== undefined || validateOnly === true,
 };
 
+/** A stored password would be ignored, and the operator would believe that the old one is revoked. */
+function checkNotSuperUser(
+  { name, set }: AdminChange<'alterUser'>,
+  settings: readonly SettingDescription[],
+): void {
+  const superUser = settings.find((setting) => setting.name === 'super-user')?.value;
+  if (superUser && name === superUser && set.length > 0)
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `user "${name}" is the super-user; to change its password, restart each node with a new HIGHWATER_SUPER_USER_PASSWORD`,
+    );
+}
+
 /**
  * Administration through any broker. Metadata changes are authorized here and forwarded to the
  * active controller. Descriptions come from this broker's own metadata and replicas.
@@ -129,6 +142,8 @@ export class AdminApi {
     // The controller cannot check this, because brokers create internal topics with the same
     // request.
     if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
+    if (kind === 'alterUser')
+      checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
     if (hasLevelTwoOptions[kind]?.(request) === true)
       requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
     return admission.audited(context, kind, request, () =>

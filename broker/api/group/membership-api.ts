@@ -59,6 +59,9 @@ export class MembershipApi {
     group: string,
     { canRetryWithId, ...request }: ClassicJoinRequest,
   ): Promise<ClassicView> {
+    this.#authorize(context, group);
+    // kafkajs reports a crash if it joins during a load, as a cluster's first consumer always would.
+    await this.#options.coordinator.waitForLoad(group, context.signal);
     const { classic } = this.#shard(context, group);
     checkClientName('instance ID', request.instance, 0);
     checkClientName('protocol type', request.protocolType, 0);
@@ -134,10 +137,14 @@ export class MembershipApi {
     return { ...result, member, assigned: assigned && groupKeysByTopic(metadata.image, assigned) };
   }
 
-  #shard(context: RequestContext, group: string): GroupShard {
-    const { admission, coordinator, metadata } = this.#options;
+  #authorize(context: RequestContext, group: string): void {
     checkClientName('group name', group, 1);
-    admission.authorize(context, 'read', { kind: 'group', name: group });
+    this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
+  }
+
+  #shard(context: RequestContext, group: string): GroupShard {
+    const { coordinator, metadata } = this.#options;
+    this.#authorize(context, group);
     // First, so that a broker without metadata redirects the client instead of refusing it.
     const shard = coordinator.shardFor(group);
     requireFeature(metadata.image.featureLevel, 'kafkaGroups');

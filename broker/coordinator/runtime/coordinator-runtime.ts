@@ -66,6 +66,8 @@ export interface CoordinatorAddress {
 
 const tickIntervalMs = 200;
 const reloadDelayMs = 200;
+const maxLoadWaitMs = 2_000;
+const loadPollMs = 10;
 /** How long `find` waits for a newly created internal topic to appear in the metadata. */
 const topicCreationTimeoutMs = 8_000;
 
@@ -138,6 +140,17 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     return Array.from({ length }, (_, index) => this.#leaderAddress(partitionNumber(index)));
   }
 
+  /** Waits briefly if this broker may be about to coordinate `key`, but cannot serve it yet. */
+  async waitForLoad(key: string, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    await waitUntil(() => !this.#isLoading(this.#partitionOf(key)), {
+      clock,
+      signal,
+      deadlineMs: clock.now() + maxLoadWaitMs,
+      pollMs: loadPollMs,
+    });
+  }
+
   /** Returns the shard for `key`. Throws COORDINATOR_LOADING, or NOT_COORDINATOR with a hint. */
   shardFor(key: string): Shard {
     return this.shardAt(this.#partitionOf(key), `"${key}"`);
@@ -208,6 +221,15 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
 
   #topic(): TopicImage | undefined {
     return topicNamed(this.#options.image(), this.#definition.topic.name);
+  }
+
+  #isLoading(partition: PartitionNumber): boolean {
+    const topic = this.#topic();
+    // The broker that sent the client here may have seen the new topic first.
+    if (topic === undefined) return true;
+    if (topic.partitions.get(partition)?.leader !== this.#options.nodeId) return false;
+    const replica = this.#options.replicas()?.find(topic.topicId, partition);
+    return replica === undefined || this.#shards.get(replica)?.shard.isReady !== true;
   }
 
   /** Until it has caught up with the metadata, a broker cannot know that a topic does not exist. */

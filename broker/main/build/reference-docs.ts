@@ -126,7 +126,7 @@ function metricsDocument(): string {
     '# Metrics',
     '',
     'Every node serves these metrics in the Prometheus text format at `/metrics` on its HTTP address.',
-    'If `tokens-file` is set, the scraper needs a token with the `read` role (`authorization` in the scrape configuration)',
+    'With authentication on, the scraper needs a password or token with the `read` role',
     'or, over HTTPS, a client certificate with that role. See [Monitor a cluster](../operations/monitor.md).',
     '',
     '| Name | Kind | Meaning |',

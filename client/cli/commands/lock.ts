@@ -177,7 +177,12 @@ async function runWhileHeld(
   // Ctrl-Z would suspend the renewals but not the command, which is in another process group.
   using _suspension = refuseSuspension(context);
   const child = spawn(program, args, { env, stdio: 'inherit', detached: true });
-  await once(child, 'spawn');
+  await once(child, 'spawn').catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    throw new UsageError(
+      `command ${JSON.stringify(program)} not found; for shell syntax, use -- sh -c 'COMMAND'`,
+    );
+  });
   // A shell relays signals to the group, and kills it when its input ends. That also happens if
   // this process is killed, so the command cannot outlive the renewals.
   const script = 'while read name; do kill -s "$name" -- "-$0"; done; kill -s KILL -- "-$0"';

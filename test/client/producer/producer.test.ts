@@ -56,6 +56,16 @@ describe('Producer', () => {
     expect(error).toMatchObject({ code: 'UNKNOWN_TOPIC', outcome: 'not-written' });
   });
 
+  it('rejects a guard inside the record instead of writing without it', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    const hw = await cluster.connect();
+    const record = { topic: 'orders', value: 'entry', guard: { name: 'indexer', token: 1n } };
+    await expect(cluster.run(hw.producer().send(record))).rejects.toThrow(
+      'send(record, { guard })',
+    );
+  });
+
   it('rejects invalid and oversized records as not-written', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 2, { 'max.message.bytes': '4096' });

@@ -75,6 +75,12 @@ describe('passwords', () => {
     },
   );
 
+  it('cannot be stored for the super-user, whose password comes from the environment', async () => {
+    await expect(node.root.admin.users.set('root', { password: 'another one' })).rejects.toThrow(
+      'HIGHWATER_SUPER_USER_PASSWORD',
+    );
+  });
+
   it.each(['deleted', 'given a new one'])(
     'stop working in open sessions when the user is %s',
     async (change) => {

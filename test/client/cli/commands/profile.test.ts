@@ -66,6 +66,19 @@ describe('highwater profile', () => {
     ).toBeUndefined();
   });
 
+  it('does not use the saved password when --user names someone else', async () => {
+    const { home, file, brokers } = await withProfile();
+    const prod = { brokers, user: 'admin', password: 'saved' };
+    writeFileSync(file, JSON.stringify({ current: 'prod', profiles: { prod } }));
+    const passwordFor = (user: string) =>
+      applyProfile({
+        environment: { HOME: home, HIGHWATER_PASSWORD: 'exported' },
+        option: (name) => (name === 'user' ? user : undefined),
+        has: (name) => name === 'user',
+      })['HIGHWATER_PASSWORD'];
+    expect(['admin', 'shop'].map(passwordFor)).toEqual(['saved', 'exported']);
+  });
+
   it('reports a malformed file, and does not read it when --brokers is given', async () => {
     const { run, file, brokers } = await withProfile();
     writeFileSync(file, '{');
