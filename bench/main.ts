@@ -1,25 +1,18 @@
-/** `npm run -s bench -- <name> [--quick] [--json] [--data <path>]` */
+/** `npm run -s bench -- <name> [options]` */
 
 import type { Bench } from './harness/bench.ts';
-import { parseBenchArguments, runBench } from './harness/run.ts';
+import { parseBenchArguments, renderSaved, runBench } from './harness/run.ts';
 
 /** The benchmarks by name, imported on demand. */
 const benches: Readonly<Record<string, () => Promise<Bench>>> = {
-  codec: async () => (await import('./codec/bench.ts')).codecBench,
   compare: async () => (await import('./compare/bench.ts')).compareBench,
   consume: async () => (await import('./consume/bench.ts')).consumeBench,
-  'controller-failover': async () =>
-    (await import('./controller-failover/bench.ts')).controllerFailoverBench,
   failover: async () => (await import('./failover/bench.ts')).failoverBench,
-  latency: async () => (await import('./latency/bench.ts')).latencyBench,
   locks: async () => (await import('./locks/bench.ts')).locksBench,
-  log: async () => (await import('./log/bench.ts')).logBench,
-  metadata: async () => (await import('./metadata/bench.ts')).metadataBench,
   partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,
   produce: async () => (await import('./produce/bench.ts')).produceBench,
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
-  transport: async () => (await import('./transport/bench.ts')).transportBench,
-  typed: async () => (await import('./typed/bench.ts')).typedBench,
+  sustained: async () => (await import('./sustained/bench.ts')).sustainedBench,
   validation: async () => (await import('./validation/bench.ts')).validationBench,
   'wide-failover': async () => (await import('./wide-failover/bench.ts')).wideFailoverBench,
 };
@@ -29,17 +22,21 @@ async function main(): Promise<number> {
   const load = options.name === undefined ? undefined : benches[options.name];
   if (options.isHelp && load !== undefined) return explain(await load());
   if (load === undefined) return usage(options.name, options.isHelp);
+  if (options.renderPath !== undefined) return renderSaved(await load(), options.renderPath);
   return runBench(await load(), options);
 }
 
 function usage(name: string | undefined, isHelp: boolean): number {
   const lines = [
     ...(name === undefined ? [] : [`unknown benchmark "${name}"`]),
-    'usage: npm run -s bench -- <name> [--quick] [--json] [--data <path>]',
+    'usage: npm run -s bench -- <name> [options]',
     `names: ${Object.keys(benches).join(' ')}`,
-    '--quick  Take fewer samples.',
-    '--json   Print the report as one JSON object.',
-    '--data   Data directory, which must be on a real disk (default: bench/results/data).',
+    '--quick        Take fewer samples.',
+    '--json         Print the report as one JSON object.',
+    '--rows A,B     Run only these rows. "<name> --help" lists them.',
+    '--scale N      Shrink the load by a factor such as 0.01, as a smoke test. The run is not valid.',
+    '--data PATH    Data directory, which must be on a real disk (default: bench/results/data).',
+    '--render FILE  Measure nothing: draw a saved report as SVG beside it, and print a Markdown table.',
   ];
   process.stderr.write(`${lines.join('\n')}\n`);
   return isHelp ? 0 : 2;
@@ -50,7 +47,8 @@ function explain(bench: Bench): number {
     const target = 'atLeast' in goal ? `>= ${goal.atLeast}` : `<= ${goal.atMost}`;
     return `  ${key} ${target}  ${meaning}`;
   });
-  process.stderr.write(`${[`${bench.name}: ${bench.purpose}`, ...goals].join('\n')}\n`);
+  const rows = bench.rows === undefined ? [] : [`rows: ${bench.rows.join(', ')}`];
+  process.stderr.write(`${[`${bench.name}: ${bench.purpose}`, ...goals, ...rows].join('\n')}\n`);
   return 0;
 }
 

@@ -1,112 +1,279 @@
 /**
- * Runs the same workloads on Highwater, Kafka and NATS JetStream on one machine. The rounds are too
- * short to warm up Kafka's JVM, so the ratios overstate Highwater.
+ * Compares Highwater with Apache Kafka and NATS JetStream. In the names of figures, `kafka` and
+ * `same_client` are Kafka and Highwater under franz-go, and `own_client` is Highwater under its own.
  */
-import { type Bench, type BenchContext, type BenchOutcome, isGoalMet } from '../harness/bench.ts';
-import { median } from '../harness/rounds.ts';
-import { measureCeilings } from './ceilings.ts';
-import { compareFailover } from './failover.ts';
-import { explainMiss, goals, warmUpWarning } from './goals.ts';
-import { describeConditions } from './parity.ts';
-import { createPlan, type Plan } from './plan.ts';
-import { type Findings, writeReport } from './report.ts';
-import { bestMedian, makeRows, type Row } from './rows.ts';
-import { compareConsuming, compareHalfLoad, compareMemory } from './scenarios.ts';
-import { type Systems, startSystems } from './systems.ts';
+import type { Bench, BenchContext, Goal, Parity } from '../harness/bench.ts';
+import { waitForQuietMachine } from '../harness/page-cache.ts';
+import { type Figures, Rounds } from '../harness/rounds.ts';
+import { driverNote, driverValueBytes } from '../load/driver.ts';
+import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
+import { driverProgram, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';
+import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
+import { presentComparison } from './presentation.ts';
+import { type Flush, partitionCount, System } from './system.ts';
+
+/** Each row is a method of `Comparison`. A restarted node is cold, so `failover` follows the others. */
+const rows = ['throughput', 'latency', 'flushed', 'transactions', 'nats', 'failover'] as const;
+type Row = (typeof rows)[number];
+
+const goals: ReadonlyArray<Goal & { readonly row: Row }> = [
+  {
+    row: 'throughput',
+    key: 'same_client_produce_vs_kafka',
+    goal: { atLeast: 1.25 },
+    meaning: 'write throughput ÷ Kafka, both with franz-go',
+  },
+  {
+    row: 'throughput',
+    key: 'same_client_consume_vs_kafka',
+    goal: { atLeast: 0.8 },
+    meaning: 'read throughput ÷ Kafka, both with franz-go',
+  },
+  {
+    row: 'throughput',
+    key: 'os_1KB_vs_kafka_best',
+    goal: { atLeast: 2 },
+    meaning: 'write throughput with our client ÷ Kafka with franz-go',
+  },
+  {
+    row: 'throughput',
+    key: 'consume_1KB_vs_kafka',
+    goal: { atLeast: 1 },
+    meaning: 'read throughput with our client ÷ Kafka with franz-go',
+  },
+  {
+    row: 'flushed',
+    key: 'ack_1KB_vs_kafka_best',
+    goal: { atLeast: 2 },
+    meaning: 'flushed write throughput with our client ÷ Kafka with franz-go',
+  },
+  {
+    row: 'latency',
+    key: 'same_client_p99_vs_kafka',
+    goal: { atMost: 1 },
+    meaning: 'p99 time to acknowledgement ÷ Kafka',
+  },
+  {
+    row: 'transactions',
+    key: 'transactions_vs_kafka',
+    goal: { atLeast: 1 },
+    meaning: 'commits per second ÷ Kafka',
+  },
+  {
+    row: 'failover',
+    key: 'same_client_kill_gap_ms',
+    goal: { atMost: 1000 },
+    meaning: 'longest gap between acknowledgements when the leader is killed',
+  },
+];
+
+const parity: Parity = {
+  clusters:
+    'three nodes each, three replicas, on one machine with the client; idle clusters keep running',
+  records: `1,024 random bytes, no key, ${partitionCount} partitions, a new topic per round`,
+  same_client: driverNote,
+  own_client: 'sendBatch with 32 MiB in flight; a group consumer that iterates over records',
+  kafka: [kafkaVersion, jvmFlags.join(' '), ...kafkaSettings],
+  warm_up:
+    'small batches, then Kafka: 3 to 6 rounds, until two agree within 15%; Highwater: 2 rounds per client',
+  throughput: '1 GB per round, acknowledged from and read from the page cache',
+  flushed: 'the same with flush=ack on Highwater and flush.messages=1 on Kafka',
+  latency:
+    'open loop at half the throughput of the slower system; includes the linger, but not the first second',
+  transactions:
+    'one producer, 10 records over 3 partitions with flush=os; coordinator logs at their default durability',
+  nats: `${natsVersion}, nats.go, 6 file streams, an acknowledgement per message, 8,192 in flight; 250 MB per round with --quick; not interleaved`,
+  failover:
+    'one partition, 1,000 records/s, client and failure detection at their defaults; Kafka has one trial with --quick',
+  checked: 'every round is read back, and its record count and fingerprints must match',
+};
 
 export const compareBench: Bench = {
   name: 'compare',
-  purpose: `The same workloads on Highwater, Apache Kafka and NATS JetStream. ${warmUpWarning}`,
+  purpose: 'Highwater against a warm Apache Kafka, and NATS JetStream. Run "npm run peers" first.',
   goals,
+  rows,
+  present: presentComparison,
   async run(context) {
-    context.progress(warmUpWarning);
-    const plan = createPlan(context.isQuick);
-    const ceilings = await measureCeilings(context, plan);
-    const systems = await startSystems({ ...context, directory: context.freshDirectory });
-    try {
-      const measured = await measure(context, plan, systems);
-      const figures = { ...measured.figures, ...ceilings };
-      const parity = { ...measured.parity, not_reached: notReached(figures) };
-      const outcome = { ...measured, figures, parity };
-      context.progress(`report: ${await writeReport(outcome)}`);
-      return outcome;
-    } finally {
-      await systems.close();
+    requireInstalled(driverProgram);
+    context.progress('starting Kafka');
+    await using kafka = await startKafka(await context.freshDirectory('kafka'));
+    context.progress('starting Highwater');
+    await using ours = await LoadCluster.start(
+      await context.freshDirectory('highwater'),
+      context.invalid,
+    );
+    const rounds = new Rounds(context);
+    const comparison = new Comparison(context, rounds, ours, new System('kafka', kafka));
+    for (const row of rows.filter((name) => context.rows.includes(name))) {
+      context.progress(`row ${row}`);
+      await comparison[row]().catch((error: unknown) =>
+        context.invalid(`${row}: ${String(error)}`),
+      );
     }
+    const unselected = goals.filter(({ row }) => !context.rows.includes(row));
+    const skipped = Object.fromEntries(
+      unselected.map(({ key }) => [key, 'not selected by --rows']),
+    );
+    return { ...rounds.summarize(), parity, skipped };
   },
 };
 
-async function measure(context: BenchContext, plan: Plan, systems: Systems): Promise<BenchOutcome> {
-  const found: Findings = { figures: {}, samples: {}, histograms: {} };
-  const rows = makeRows(systems);
-  const { first, others } = plan.maxWarmUpRounds;
-  for (const [at, row] of rows.entries())
-    await runRow(context, plan, { row, maxWarmUpRounds: at === 0 ? first : others });
-  for (const row of rows) addRow(found, row);
-  await compareConsuming(context, plan, systems, found);
-  await compareHalfLoad(context, plan, systems, found);
-  compareMemory(systems, found);
-  await compareFailover(context, plan, systems, found);
-  return { ...found, parity: describeConditions(plan, rows), skipped: skippedGoals(systems) };
-}
+class Comparison {
+  readonly #context: BenchContext;
+  readonly #rounds: Rounds;
+  readonly #load: LoadCluster;
+  readonly #ours: System;
+  readonly #kafka: System;
+  readonly #roundCount: number;
+  /** The size of a throughput round. */
+  readonly #records: number;
+  /** The length of a timed round. */
+  readonly #seconds: number;
+  #isWarm = false;
 
-/** Warms up each contestant, then measures them in an order that reverses every round. */
-async function runRow(
-  { progress }: BenchContext,
-  plan: Plan,
-  { row, maxWarmUpRounds }: { readonly row: Row; readonly maxWarmUpRounds: number },
-): Promise<void> {
-  progress(`${row.name}: warming up`);
-  for (const runner of row.runners) await runner.warmUp(plan.warmUpSeconds, maxWarmUpRounds);
-  for (let round = 0; round < plan.rounds; round++) {
-    const order = round % 2 === 0 ? row.runners : [...row.runners].reverse();
-    for (const runner of order) {
-      const rate = await runner.measure(plan.roundSeconds);
-      const megabytes = (rate * row.valueBytes) / 1e6;
-      progress(
-        `${row.name} ${round + 1}/${plan.rounds}  ${runner.contestant.name}: ${megabytes.toFixed(1)} MB/s`,
-      );
-    }
+  constructor(context: BenchContext, rounds: Rounds, load: LoadCluster, kafka: System) {
+    this.#context = context;
+    this.#rounds = rounds;
+    this.#load = load;
+    this.#ours = new System('highwater', load.cluster);
+    this.#kafka = kafka;
+    this.#roundCount = context.isQuick ? 3 : 7;
+    this.#records = Math.ceil(1_000_000 * context.scale);
+    this.#seconds = (context.isQuick ? 6 : 20) * context.scale;
   }
-}
 
-/** Records each contestant's throughput and CPU cost, and the ratios of the best medians. */
-function addRow({ figures, samples }: Findings, row: Row): void {
-  for (const { contestant, measurements } of row.runners) {
-    const name = `${row.name}: ${contestant.name}`;
-    samples[name] = measurements.map(
-      ({ recordsPerSecond }) => (recordsPerSecond * row.valueBytes) / 1e6,
+  async throughput(): Promise<void> {
+    const rounds = this.#rounds;
+    await this.#warmUp();
+    await rounds.measure(this.#roundCount, this.#throughputRounds('os'));
+    rounds.addRatio(
+      'same_client_produce_vs_kafka',
+      'same_client_produce_MB_per_s',
+      'kafka_produce_MB_per_s',
     );
-    figures[`MB_per_s ${name}`] = median(samples[name]);
-    for (const cost of ['nodesCpuPerGB', 'clientCpuPerGB'] as const) {
-      const key = `cpu_s_per_GB_${cost === 'nodesCpuPerGB' ? 'nodes' : 'client'} ${name}`;
-      figures[key] = median(measurements.map((round) => round[cost]));
-    }
+    rounds.addRatio(
+      'same_client_consume_vs_kafka',
+      'same_client_consume_MB_per_s',
+      'kafka_consume_MB_per_s',
+    );
+    rounds.addRatio(
+      'os_1KB_vs_kafka_best',
+      'own_client_produce_MB_per_s',
+      'kafka_produce_MB_per_s',
+    );
+    rounds.addRatio(
+      'consume_1KB_vs_kafka',
+      'own_client_consume_MB_per_s',
+      'kafka_consume_MB_per_s',
+    );
   }
-  const best = bestMedian(row, 'highwater') ?? Number.NaN;
-  for (const { key, against } of row.figures) {
-    const reference = bestMedian(row, against);
-    if (reference !== undefined) figures[key] = best / reference;
-  }
-}
 
-/** Lists the missed goals with their likely causes. */
-function notReached(figures: Readonly<Record<string, number>>): readonly string[] {
-  return goals
-    .filter((goal) => {
-      const figure = figures[goal.key];
-      return figure !== undefined && !isGoalMet(goal, figure);
-    })
-    .map(({ key }) => `${key}: ${explainMiss(key)}`);
-}
-
-/** Maps each goal that needs a missing peer to the reason it is missing. */
-function skippedGoals({ kafka, nats }: Systems): Record<string, string> {
-  const skipped: Record<string, string> = {};
-  for (const { key } of goals) {
-    if (key === 'single_1KB_vs_nats') {
-      if ('missing' in nats) skipped[key] = nats.missing;
-    } else if ('missing' in kafka) skipped[key] = kafka.missing;
+  async latency(): Promise<void> {
+    const rounds = this.#rounds;
+    if (!this.#context.rows.includes('throughput')) await this.throughput();
+    const rate =
+      Math.min(
+        rounds.median('kafka_produce_MB_per_s'),
+        rounds.median('same_client_produce_MB_per_s'),
+      ) / 2;
+    if (Number.isNaN(rate)) throw new Error('the rate depends on the throughput row, which failed');
+    const contenders = (prepare?: () => Promise<void>) => {
+      const run = async (system: System): Promise<Figures> => {
+        await prepare?.();
+        return system.latency(rate, this.#seconds);
+      };
+      return { same_client_latency: () => run(this.#ours), kafka_latency: () => run(this.#kafka) };
+    };
+    await rounds.warmUp(1, contenders());
+    await rounds.measure(
+      this.#roundCount,
+      contenders(() => waitForQuietMachine(this.#load.cluster.directory, this.#seconds * 1000)),
+    );
+    rounds.addRatio(
+      'same_client_p99_vs_kafka',
+      'same_client_latency_p99_ms',
+      'kafka_latency_p99_ms',
+    );
   }
-  return skipped;
+
+  async flushed(): Promise<void> {
+    const sides = this.#throughputRounds('ack');
+    await this.#warmUp();
+    await this.#rounds.warmUp(1, { kafka_flushed: sides.kafka });
+    await this.#rounds.measure(this.#roundCount, {
+      own_client_flushed: sides.own_client,
+      kafka_flushed: sides.kafka,
+      ...(!this.#context.isQuick && { same_client_flushed: sides.same_client }),
+    });
+    this.#rounds.addRatio(
+      'ack_1KB_vs_kafka_best',
+      'own_client_flushed_produce_MB_per_s',
+      'kafka_flushed_produce_MB_per_s',
+    );
+  }
+
+  async transactions(): Promise<void> {
+    const rounds = this.#rounds;
+    const ours = (seconds: number) => ({
+      same_client_transactions: () => this.#ours.transactions(seconds),
+    });
+    const kafka = (seconds: number) => ({
+      kafka_transactions: () => this.#kafka.transactions(seconds),
+    });
+    await this.#warmUp();
+    // The coordinators are still cold, and short rounds would agree while they are speeding up.
+    await rounds.warmUpUntilStable('per_s', kafka(2 * this.#seconds));
+    await rounds.warmUp(2, ours(2 * this.#seconds));
+    await rounds.measure(this.#roundCount, { ...ours(this.#seconds), ...kafka(this.#seconds) });
+    rounds.addRatio(
+      'transactions_vs_kafka',
+      'same_client_transactions_per_s',
+      'kafka_transactions_per_s',
+    );
+  }
+
+  /** NATS is compiled ahead of time, so it needs no warm-up, and shorter rounds are fair to it. */
+  async nats(): Promise<void> {
+    await using cluster = await startNats(await this.#context.freshDirectory('nats'));
+    const nats = new System('nats', cluster);
+    const records = Math.ceil(this.#records / (this.#context.isQuick ? 4 : 1));
+    await this.#rounds.measure(this.#roundCount, { nats: () => nats.throughput(records, 'os') });
+  }
+
+  async failover(): Promise<void> {
+    await this.#rounds.measure(this.#roundCount, {
+      same_client_kill: () => this.#ours.killLeader(),
+    });
+    // Kafka's gap is set by its session timeout, and each trial takes about half a minute.
+    await this.#rounds.measure(this.#context.isQuick ? 1 : 3, {
+      kafka_kill: () => this.#kafka.killLeader(),
+    });
+  }
+
+  async #warmUp(): Promise<void> {
+    if (this.#isWarm) return;
+    const { kafka, ...ours } = this.#throughputRounds('os');
+    // Both sides start with many small batches, because JIT compilers count calls and not bytes.
+    await this.#load.warmUp(warmUpLoad(this.#context));
+    await this.#rounds.warmUp(1, {
+      kafka_small_batches: () => this.#kafka.latency(10, 2 * this.#seconds),
+    });
+    await this.#rounds.warmUpUntilStable('produce_MB_per_s', { kafka });
+    await this.#rounds.warmUp(2, ours);
+    this.#isWarm = true;
+  }
+
+  /** Kafka is in the middle, so that it runs next to both contenders that are compared with it. */
+  #throughputRounds(flush: Flush) {
+    const shape = { partitions: partitionCount, flush, valueBytes: driverValueBytes };
+    return {
+      same_client: () => this.#ours.throughput(this.#records, flush),
+      kafka: () => this.#kafka.throughput(this.#records, flush),
+      own_client: () =>
+        this.#load.withTopic(shape, (topic) =>
+          this.#load.produceAndConsume(topic, this.#records, 32 * 1024 * 1024),
+        ),
+    };
+  }
 }

@@ -1,12 +1,11 @@
 /** Compares the throughput of one consumer with that of one producer, using the public client. */
-import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
+import type { Bench, BenchOutcome } from '../harness/bench.ts';
 import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
-import { median, ratios } from '../harness/rounds.ts';
+import { type Figures, Rounds } from '../harness/rounds.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 
 const valueBytes = 1024;
 const inFlightBytes = 16 * 1024 * 1024;
-const partitionCounts = [1, 6] as const;
 
 export const consumeBench: Bench = {
   name: 'consume',
@@ -24,92 +23,36 @@ export const consumeBench: Bench = {
     },
   ],
   async run(context) {
-    const ours = await LoadCluster.start(await context.freshDirectory('cluster'), context.invalid);
-    try {
-      return await measure(context, ours);
-    } finally {
-      await ours.close();
-    }
+    await using ours = await LoadCluster.start(
+      await context.freshDirectory('cluster'),
+      context.invalid,
+    );
+    const bytes = maxRoundBytes * context.scale;
+    const round = (partitions: number): Promise<Figures> =>
+      ours.withTopic({ partitions, flush: 'os', valueBytes, warmBytes: bytes }, (topic) =>
+        ours.produceAndConsume(topic, Math.floor(bytes / valueBytes), inFlightBytes),
+      );
+    const contenders = { partitions_1: () => round(1), partitions_6: () => round(6) };
+    const rounds = new Rounds(context);
+    await ours.warmUp(warmUpLoad(context));
+    await rounds.warmUp(2, contenders);
+    await rounds.measure(context.isQuick ? 3 : 7, contenders);
+    const names = Object.keys(contenders);
+    for (const name of names)
+      rounds.addRatio(
+        `${name}_consume_vs_produce`,
+        `${name}_consume_MB_per_s`,
+        `${name}_produce_MB_per_s`,
+      );
+    const medians = (figure: string): number[] =>
+      names.map((name) => rounds.median(`${name}_${figure}`));
+    const worst = {
+      consume_1KB_vs_produce: Math.min(...medians('consume_vs_produce')),
+      cpu_s_per_GB_client: Math.max(...medians('consume_cpu_s_per_GB_client')),
+    };
+    return { ...rounds.summarize(worst), parity };
   },
 };
-
-interface Round {
-  readonly produced: number;
-  readonly consumed: number;
-  readonly cpuPerGB: number;
-}
-
-async function measure(context: BenchContext, ours: LoadCluster): Promise<BenchOutcome> {
-  await ours.warmUp(warmUpLoad(context.isQuick));
-  const rounds = new Map<number, Round[]>(partitionCounts.map((count) => [count, []]));
-  const roundCount = 1 + (context.isQuick ? 3 : 7);
-  for (let round = 0; round < roundCount; round++) {
-    for (const partitions of partitionCounts) {
-      const result = await measureRound(context, ours, { partitions, round });
-      if (round > 0) rounds.get(partitions)?.push(result); // JIT warm-up.
-    }
-  }
-  const samples: Record<string, readonly number[]> = {};
-  for (const [partitions, list] of rounds) {
-    const produced = list.map((round) => round.produced);
-    const consumed = list.map((round) => round.consumed);
-    samples[`consume_1KB_vs_produce_${partitions}`] = ratios(consumed, produced);
-    samples[`consume_1KB_${partitions}_MB_per_s`] = consumed;
-    samples[`consume_1KB_${partitions}_records_per_s`] = consumed.map(
-      (megabytes) => (megabytes * 1e6) / valueBytes,
-    );
-    samples[`produce_1KB_${partitions}_MB_per_s`] = produced;
-    samples[`cpu_s_per_GB_client_${partitions}`] = list.map((round) => round.cpuPerGB);
-  }
-  const figures = Object.fromEntries(
-    Object.entries(samples).map(([key, values]) => [key, median(values)]),
-  );
-  const over = (key: string): number[] =>
-    partitionCounts.map((partitions) => figures[`${key}_${partitions}`] ?? Number.NaN);
-  figures['consume_1KB_vs_produce'] = Math.min(...over('consume_1KB_vs_produce'));
-  figures['cpu_s_per_GB_client'] = Math.max(...over('cpu_s_per_GB_client'));
-  return { figures, samples, parity };
-}
-
-async function measureRound(
-  context: BenchContext,
-  ours: LoadCluster,
-  { partitions, round }: { readonly partitions: number; readonly round: number },
-): Promise<Round> {
-  const count = Math.floor(maxRoundBytes / valueBytes);
-  const shape = { partitions, flush: 'os', valueBytes, warmBytes: maxRoundBytes } as const;
-  return ours.withTopic(shape, async (topic) => {
-    const produced = await ours.produce({
-      ...topic,
-      kind: 'produce',
-      form: 'batch',
-      count,
-      inFlight: inFlightBytes,
-      acks: 'all',
-      isKeyed: false,
-    });
-    const response = await ours.consumer.call({
-      ...topic,
-      kind: 'consume',
-      group: `bench-${partitions}-${round}`,
-      count,
-      isTimed: false,
-      warmUp: 0,
-    });
-    if (response.tally.records !== count)
-      context.invalid(`${topic.topic}: ${response.tally.records} of ${count} records consumed`);
-    const gigabytes = (count * valueBytes) / 1e9;
-    const consumed = (gigabytes * 1000) / response.seconds;
-    context.progress(
-      `${partitions} partitions: produced ${produced.megabytesPerSecond.toFixed(0)}, consumed ${consumed.toFixed(0)} MB/s`,
-    );
-    return {
-      produced: produced.megabytesPerSecond,
-      consumed,
-      cpuPerGB: response.cpuSeconds / gigabytes,
-    };
-  });
-}
 
 const parity: BenchOutcome['parity'] = {
   page_cache: pageCacheNote,
@@ -121,9 +64,8 @@ const parity: BenchOutcome['parity'] = {
   records: 'random bytes, 1,024 B, no key',
   produce:
     'sendBatch, acks=all, 16 MiB in flight; finishes before the consumer reads the same records',
-  consume:
-    'single-member group from the earliest offset; reads the first and last byte of each value',
+  consume: 'single-member group from the earliest offset',
   time: 'from the first record received to the last',
   cache: 'the records are in the page cache',
-  checked: 'every replica is read back and its record count and checksum are verified',
+  checked: 'the count and fingerprints of the records read match those written',
 };

@@ -68,13 +68,14 @@ async function measure(
   await client.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 3 });
   const writer = new SteadyWriter(client, { topic, everyMs });
   const scene: TrialContext = { cluster, client, writer, progress: context.progress };
-  const { isQuick } = context;
-  const kill = await repeat(isQuick ? 6 : 21, (round) => killTrial(scene, round % 3 === 0));
-  const pause = await repeat(isQuick ? 6 : 20, () => pauseTrial(scene));
+  const trials = (quick: number, full: number): number =>
+    Math.ceil((context.isQuick ? quick : full) * context.scale);
+  const kill = await repeat(trials(6, 21), (round) => killTrial(scene, round % 3 === 0));
+  const pause = await repeat(trials(6, 20), () => pauseTrial(scene));
   const failedInFaults = writer.failed;
-  const transfer = await repeat(isQuick ? 10 : 30, () => transferTrial(scene));
+  const transfer = await repeat(trials(10, 30), () => transferTrial(scene));
   const failedBefore = writer.failed;
-  const rolling = await repeat(isQuick ? 1 : 20, () => restartAll(scene));
+  const rolling = await repeat(trials(1, 20), () => restartAll(scene));
   const rollingFailed = writer.failed - failedBefore;
   await writer.stop();
   const checked = await checkReplicas(context, scene);

@@ -3,7 +3,7 @@
  * figures. The harness handles arguments, machine details, output and the exit code.
  */
 
-import type { LatencyBucket } from './latency-buckets.ts';
+import type { Panel } from './chart.ts';
 
 /** A target value for one figure. */
 export interface Goal {
@@ -17,13 +17,28 @@ export interface Bench {
   /** One sentence for `--help`. */
   readonly purpose: string;
   readonly goals: readonly Goal[];
+  /** The parts that `--rows` can select. */
+  readonly rows?: readonly string[];
   run(context: BenchContext): Promise<BenchOutcome>;
+  /** Presents an outcome for the documentation. */
+  present?(outcome: BenchOutcome): Presentation;
+}
+
+export interface Presentation {
+  /** The chart's panels, from top to bottom. */
+  readonly panels: readonly Panel[];
+  /** A header, followed by the rows. */
+  readonly table: ReadonlyArray<readonly string[]>;
 }
 
 /** Services that the harness provides to a running benchmark. */
 export interface BenchContext {
   /** Set by `--quick`: take fewer samples, but still measure every goal. */
   readonly isQuick: boolean;
+  /** The factor for the size of the load: 1, or less in a smoke test. */
+  readonly scale: number;
+  /** The selected rows: all of them, unless `--rows` is given. */
+  readonly rows: readonly string[];
   /** Prints a progress line to standard error. */
   readonly progress: (text: string) => void;
   /** Creates an empty directory on the disk under test. It is removed when the run ends. */
@@ -41,8 +56,6 @@ export interface BenchOutcome {
   readonly figures: Readonly<Record<string, number>>;
   readonly samples: Readonly<Record<string, readonly number[]>>;
   readonly parity: Parity;
-  /** Raw latency histograms, summed over all rounds. */
-  readonly histograms?: Readonly<Record<string, readonly LatencyBucket[]>>;
   /** Goals that could not be measured, each with a reason such as a missing peer. */
   readonly skipped?: Readonly<Record<string, string>>;
 }

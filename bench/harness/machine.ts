@@ -1,7 +1,7 @@
 /** Describes the machine under test and reads per-process CPU and memory usage from /proc. */
 
 import { readFileSync } from 'node:fs';
-import { mkdir, open, rm, statfs } from 'node:fs/promises';
+import { mkdir, open, readdir, rm, stat, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
@@ -69,9 +69,9 @@ const systemField = 12;
 
 /** CPU seconds of a process since its start, all threads, user and system. */
 export function cpuSecondsOf(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  const line = readFileSync(`/proc/${pid}/stat`, 'utf8');
   // Skip the command name, which may itself contain spaces and parentheses.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[userField]) + Number(fields[systemField])) / ticksPerSecond;
 }
 
@@ -82,9 +82,23 @@ export function rssAnonMegabytes(pid: number): number {
   return (kilobytes * 1024) / 1e6;
 }
 
-/** Total resident memory in MB, including file-backed and shared pages. */
-export function rssMegabytes(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const kilobytes = Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]);
-  return (kilobytes * 1024) / 1e6;
+/** MB that a process has read from storage since its start. Page cache hits do not count. */
+export function diskReadMegabytes(pid: number): number {
+  return Number(/^read_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]) / 1e6;
+}
+
+/** The MB allocated to these files and directories. Files may be deleted during the count. */
+export async function diskMegabytes(paths: readonly string[]): Promise<number> {
+  let megabytes = 0;
+  for (const path of paths) {
+    try {
+      const entry = await stat(path);
+      const names = entry.isDirectory() ? await readdir(path) : [];
+      megabytes +=
+        (entry.blocks * 512) / 1e6 + (await diskMegabytes(names.map((name) => join(path, name))));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+  return megabytes;
 }

@@ -36,15 +36,6 @@ export async function warmMemory(directory: string, bytes: number): Promise<void
   await held.release();
 }
 
-/**
- * Like `warmMemory`, but without waiting for earlier reclaim. Meant for rounds of about 100 ms: few
- * of them coincide with a reclaim, and the median discards those.
- */
-export async function warmMemoryNow(directory: string, bytes: number): Promise<void> {
-  const held = await HeldMemory.take(directory, bytes);
-  await held[Symbol.asyncDispose]();
-}
-
 /** Holds warm pages while a round is being set up, to be released when it starts. */
 export class HeldMemory implements AsyncDisposable {
   readonly #beganMs = performance.now();
@@ -96,13 +87,9 @@ function unusedBytes(): number {
   return Number(/^MemFree:\s+(\d+) kB$/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) * 1024;
 }
 
-export const quietMachineNote =
-  'each run first waits for the stalls caused by freeing the previous run’s memory and files to end';
-
 const stallMs = 10;
 /** Longer than the interval between two reclaim stalls. */
 const quietMs = 2_500;
-const quietTimeoutMs = 15_000;
 const flushEveryMs = 5;
 
 /**
@@ -110,10 +97,10 @@ const flushEveryMs = 5;
  * to its host in chunks over several seconds, and each chunk stalls the CPUs and the disk for 30 ms
  * or more. A latency run that did not wait would measure those stalls.
  */
-export async function waitForQuietMachine(directory: string): Promise<void> {
+export async function waitForQuietMachine(directory: string, timeoutMs: number): Promise<void> {
   const path = join(directory, 'until-calm');
   const file = await open(path, 'w');
-  const deadline = performance.now() + quietTimeoutMs;
+  const deadline = performance.now() + timeoutMs;
   try {
     let quietSince = performance.now();
     while (performance.now() - quietSince < quietMs && performance.now() < deadline) {

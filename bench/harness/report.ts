@@ -1,17 +1,14 @@
 /** Builds a benchmark's report and renders it as a text table. */
 import { type Bench, type BenchOutcome, type Goal, isGoalMet, type Parity } from './bench.ts';
-import type { LatencyBucket } from './latency-buckets.ts';
 import type { MachineFacts } from './machine.ts';
 import { workerFlags } from './worker.ts';
 
 /** The object that `--json` prints. */
-interface BenchReport {
+export interface BenchReport {
   readonly bench: string;
   readonly figures: Readonly<Record<string, number>>;
   readonly parity: Parity;
   readonly samples: Readonly<Record<string, readonly number[]>>;
-  /** Pairs of bucket and count. Bucket `b` starts at 2^(b/16) microseconds. */
-  readonly histograms?: Readonly<Record<string, readonly LatencyBucket[]>>;
   readonly machine: MachineFacts;
   readonly valid: boolean;
   /** The reasons why the run is invalid. Empty for a valid run. */
@@ -39,7 +36,6 @@ export function makeReport(
       ...(skippedLines.length > 0 && { skipped: skippedLines }),
     },
     samples: mapValues(outcome.samples, (values) => values.map(rounded)),
-    ...(outcome.histograms !== undefined && { histograms: outcome.histograms }),
     machine: facts.machine,
     valid: invalid.length === 0,
     invalid,
@@ -73,6 +69,12 @@ function goalRow(goal: Goal, report: BenchReport): string[] {
   const target = 'atLeast' in goal.goal ? `>= ${goal.goal.atLeast}` : `<= ${goal.goal.atMost}`;
   if (figure === undefined) return [goal.key, '–', target, 'skipped', goal.meaning];
   return [goal.key, String(figure), target, isGoalMet(goal, figure) ? 'yes' : 'NO', goal.meaning];
+}
+
+export function markdownTable([header = [], ...rows]: ReadonlyArray<readonly string[]>): string {
+  return [header, header.map(() => '---'), ...rows]
+    .map((row) => `| ${row.join(' | ')} |`)
+    .join('\n');
 }
 
 function table(rows: ReadonlyArray<readonly string[]>): string {

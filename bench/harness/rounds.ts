@@ -3,71 +3,121 @@
  * (A B, B A, …), so that drift in machine speed affects all contenders equally.
  */
 
-/** One side of a comparison. It yields one sample per round. */
-interface Contender<Name extends string> {
-  readonly name: Name;
-  measure(round: number): Promise<number>;
-}
+import type { BenchContext, BenchOutcome } from './bench.ts';
 
-/** Each contender's samples, in round order. */
-export type Rounds<Name extends string> = Readonly<Record<Name, readonly number[]>>;
+/** The measurements of one round, by name. */
+export type Figures = Readonly<Record<string, number>>;
 
-/** Runs every contender once in each round, one at a time. */
-export async function interleave<Name extends string>(
-  count: number,
-  contenders: ReadonlyArray<Contender<Name>>,
-): Promise<Rounds<Name>> {
-  const taken = Object.fromEntries(contenders.map(({ name }) => [name, [] as number[]])) as Record<
-    Name,
-    number[]
-  >;
-  for (let round = 0; round < count; round++) {
-    const order = round % 2 === 0 ? contenders : [...contenders].reverse();
-    for (const contender of order) taken[contender.name].push(await contender.measure(round));
-  }
-  return taken;
-}
+/** The sides of a comparison, by name. Each function runs one round. */
+export type Contenders = Readonly<Record<string, () => Promise<Figures>>>;
 
-export const warmUpNote =
-  'all contenders run the same unmeasured rounds until none gets faster, up to a round limit';
+type Reporter = Pick<BenchContext, 'progress' | 'invalid'>;
 
-/** Warm-up ends after this many consecutive rounds without improvement. */
-const steadyRounds = 2;
+const minWarmUpRounds = 3;
+const maxWarmUpRounds = 6;
+const maxWarmSpread = 1.15;
 
 /**
- * Warms up the JIT with unmeasured rounds, until no contender beats its own best by the factor
- * `minGain`. Contenders with more code take longer to stabilize.
+ * Collects samples under the key `<contender>_<figure>`, and prints each one. A contender that throws
+ * invalidates the run and is left out of later rounds, while the others continue.
  */
-export async function warmUpUntilStable(
-  maxRounds: number,
-  contenders: ReadonlyArray<Contender<string>>,
-  minGain = 1.03,
-): Promise<void> {
-  const best = new Map<string, number>();
-  let without = 0;
-  for (let round = 0; round < maxRounds && without < steadyRounds; round++) {
-    without++;
-    for (const [name, [value = 0]] of Object.entries(await interleave(1, contenders))) {
-      const before = best.get(name) ?? 0;
-      if (value > before * minGain) without = 0;
-      best.set(name, Math.max(before, value));
+export class Rounds {
+  readonly #reporter: Reporter;
+  readonly #samples: Record<string, number[]> = {};
+  readonly #failed = new Set<string>();
+
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
+  }
+
+  /** Runs `count` unmeasured rounds. */
+  async warmUp(count: number, contenders: Contenders): Promise<void> {
+    for (let round = 1; round <= count; round++)
+      for (const [name, run] of Object.entries(contenders))
+        await this.#run(name, `warm-up ${round}`, run);
+  }
+
+  /**
+   * Runs three to six unmeasured rounds of each contender, until two in succession agree on `figure`
+   * within 15%. If none do, the run is invalid: it might be measuring a JIT compiler.
+   */
+  async warmUpUntilStable(figure: string, contenders: Contenders): Promise<void> {
+    for (const [name, run] of Object.entries(contenders)) {
+      const values: number[] = [];
+      while (!isStable(values) && values.length < maxWarmUpRounds) {
+        const figures = await this.#run(name, `warm-up ${values.length + 1}`, run);
+        values.push(figures[figure] ?? Number.NaN);
+      }
+      if (!isStable(values) && !this.#failed.has(name))
+        this.#reporter.invalid(
+          `${name} did not warm up: ${figure} was ${values.map(formatFigure).join('; ')}`,
+        );
+    }
+  }
+
+  /** Runs every contender once in each of `count` rounds, one at a time. */
+  async measure(count: number, contenders: Contenders): Promise<void> {
+    const order = Object.entries(contenders);
+    for (let round = 1; round <= count; round++) {
+      for (const [name, run] of order) {
+        const figures = await this.#run(name, `round ${round}/${count}`, run);
+        for (const [figure, value] of Object.entries(figures))
+          (this.#samples[`${name}_${figure}`] ??= []).push(value);
+      }
+      order.reverse();
+    }
+  }
+
+  /** Adds the samples `key`: each sample of `ours` divided by that of `reference` in the same round. */
+  addRatio(key: string, ours: string, reference: string): void {
+    const ratios = (this.#samples[ours] ?? [])
+      .map((value, round) => value / (this.#samples[reference]?.[round] ?? Number.NaN))
+      .filter(Number.isFinite);
+    if (ratios.length === 0) return;
+    this.#samples[key] = ratios;
+    this.#reporter.progress(`${key}: ${ratios.map(formatFigure).join('; ')}`);
+  }
+
+  /** Returns the median of a key's samples, or NaN if it has none. */
+  median(key: string): number {
+    return median(this.#samples[key] ?? []);
+  }
+
+  /** Returns the samples, with their medians and `extra` as the figures. */
+  summarize(extra: Figures = {}): Pick<BenchOutcome, 'figures' | 'samples'> {
+    const medians = Object.keys(this.#samples).map((key) => [key, this.median(key)] as const);
+    return { figures: { ...Object.fromEntries(medians), ...extra }, samples: this.#samples };
+  }
+
+  async #run(name: string, round: string, run: () => Promise<Figures>): Promise<Figures> {
+    if (this.#failed.has(name)) return {};
+    try {
+      const figures = await run();
+      this.#reporter.progress(`${name} ${round}: ${formatFigures(figures)}`);
+      return figures;
+    } catch (error) {
+      this.#failed.add(name);
+      this.#reporter.invalid(`${name} failed in ${round}: ${String(error)}`);
+      return {};
     }
   }
 }
 
-/** Divides each sample by the reference sample of the same round. */
-export function ratios(ours: readonly number[], reference: readonly number[]): number[] {
-  return ours.map((value, round) => value / (reference[round] ?? Number.NaN));
+function isStable(values: readonly number[]): boolean {
+  const last = values.slice(-2);
+  return values.length >= minWarmUpRounds && Math.max(...last) <= maxWarmSpread * Math.min(...last);
 }
 
-/** Returns the name with the highest median. */
-export function strongest<Name extends string>(rounds: Rounds<Name>, names: readonly Name[]): Name {
-  const [first, ...others] = names;
-  if (first === undefined) throw new Error('at least one reference contender is required');
-  return others.reduce(
-    (best, name) => (median(rounds[name]) > median(rounds[best]) ? name : best),
-    first,
-  );
+/** Rounds to three significant digits. A missing figure becomes a dash. */
+export function formatFigure(value: number | undefined): string {
+  if (value === undefined || !Number.isFinite(value)) return '–';
+  return value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
+}
+
+export function formatFigures(figures: Figures): string {
+  return Object.entries(figures)
+    .map(([name, value]) => `${name}=${formatFigure(value)}`)
+    .join(' ');
 }
 
 /** Returns the median, or NaN for an empty list. */

@@ -1,22 +1,28 @@
 /** Parses the command line, runs one benchmark and prints its report. */
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Bench, BenchContext } from './bench.ts';
+import { renderChart } from './chart.ts';
 import { readMachineFacts } from './machine.ts';
-import { makeReport, renderReport } from './report.ts';
+import { type BenchReport, makeReport, markdownTable, renderReport } from './report.ts';
+
+const resultsPath = 'bench/results';
 
 /**
  * Returns the exit code: 0 for a valid run, even if it missed goals, and 1 for an invalid run. If
  * the benchmark throws, no report is printed.
  */
 export async function runBench(bench: Bench, options: BenchArguments): Promise<number> {
+  const rows = selectRows(bench, options.rows);
   const machine = await readMachineFacts(resolve(options.dataPath));
   const directories = await openDirectories(machine.dataPath);
   const invalid: string[] = [];
   const started = performance.now();
   const context: BenchContext = {
     isQuick: options.isQuick,
+    scale: options.scale,
+    rows,
     progress(text) {
       const seconds = ((performance.now() - started) / 1000).toFixed(1).padStart(6);
       process.stderr.write(`${seconds} s  ${bench.name}: ${text}\n`);
@@ -27,16 +33,53 @@ export async function runBench(bench: Bench, options: BenchArguments): Promise<n
       context.progress(`not valid: ${reason}`);
     },
   };
+  if (options.scale !== 1) context.invalid(`--scale ${options.scale} is only a smoke test`);
   try {
     const report = makeReport(bench, await bench.run(context), { machine, invalid });
     for (const reason of report.invalid) process.stderr.write(`not valid: ${reason}\n`);
     process.stdout.write(
       `${options.isJson ? JSON.stringify(report) : renderReport(bench, report)}\n`,
     );
+    context.progress(`saved ${await save(bench, report)}`);
     return report.valid ? 0 : 1;
   } finally {
     await directories.removeAll();
   }
+}
+
+function selectRows({ name, rows = [] }: Bench, selected = rows): readonly string[] {
+  const unknown = selected.find((row) => !rows.includes(row));
+  if (unknown === undefined) return selected;
+  throw new Error(`${name} has no row "${unknown}"; its rows are: ${rows.join(', ') || 'none'}`);
+}
+
+/** Saves the report and its chart under a new name, and returns the report's path. */
+async function save(bench: Bench, report: BenchReport): Promise<string> {
+  const time = new Date().toISOString().slice(0, 19).replaceAll(':', '');
+  const path = join(resultsPath, `${bench.name}-${time}.json`);
+  await mkdir(resultsPath, { recursive: true });
+  await writeFile(path, `${JSON.stringify(report)}\n`);
+  await writeChart(bench, report, path);
+  return path;
+}
+
+async function writeChart(bench: Bench, report: BenchReport, reportPath: string): Promise<void> {
+  if (bench.present === undefined) return;
+  const { cores, memoryGB, cpu } = report.machine;
+  const caption = `${report.valid ? '' : 'NOT VALID. '}One machine: ${cores} cores, ${memoryGB} GB, ${cpu}`;
+  const path = `${reportPath.replace(/\.json$/, '')}.svg`;
+  await writeFile(path, renderChart(bench.present(report).panels, caption));
+}
+
+/** Draws a saved report's chart and prints its table. Returns the exit code of the saved run. */
+export async function renderSaved(bench: Bench, path: string): Promise<number> {
+  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport;
+  if (report.bench !== bench.name) throw new Error(`${path} is not a report of ${bench.name}`);
+  if (bench.present === undefined) throw new Error(`${bench.name} has no chart`);
+  await writeChart(bench, report, path);
+  process.stdout.write(`${markdownTable(bench.present(report).table)}\n`);
+  for (const reason of report.invalid) process.stderr.write(`not valid: ${reason}\n`);
+  return report.valid ? 0 : 1;
 }
 
 /** Creates a temporary root for all data directories of one run. */
@@ -61,11 +104,12 @@ interface BenchArguments {
   readonly isQuick: boolean;
   readonly isJson: boolean;
   readonly isHelp: boolean;
+  readonly scale: number;
+  readonly rows: readonly string[] | undefined;
+  readonly renderPath: string | undefined;
   /** Parent of the data directories. Must be on a real disk. */
   readonly dataPath: string;
 }
-
-const dataPathDefault = 'bench/results/data';
 
 /** Parses the command line. Throws on an unknown option. */
 export function parseBenchArguments(argv: readonly string[]): BenchArguments {
@@ -76,16 +120,25 @@ export function parseBenchArguments(argv: readonly string[]): BenchArguments {
       quick: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false, short: 'h' },
-      data: { type: 'string', default: dataPathDefault },
+      data: { type: 'string', default: join(resultsPath, 'data') },
+      scale: { type: 'string', default: '1' },
+      rows: { type: 'string' },
+      render: { type: 'string' },
     },
   });
   if (positionals.length > 1)
     throw new Error(`expected one benchmark name, got ${positionals.join(', ')}`);
+  const scale = Number(values.scale);
+  if (!(scale > 0 && scale <= 1))
+    throw new Error(`--scale must be above 0 and at most 1, got "${values.scale}"`);
   return {
     name: positionals[0],
     isQuick: values.quick,
     isJson: values.json,
     isHelp: values.help,
+    scale,
+    rows: values.rows?.split(','),
+    renderPath: values.render,
     dataPath: values.data,
   };
 }

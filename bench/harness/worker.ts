@@ -16,10 +16,13 @@ export interface Worker<Request, Response> {
   close(): Promise<void>;
 }
 
+/** A worker that hangs is killed, so that the rest of the run can go on. */
+const callTimeoutMs = 300_000;
+
 type Reply<Response> = { readonly response: Response } | { readonly failure: string };
 
 /**
- * V8 flags for every worker, including peers and baselines. By default V8 counts received buffers
+ * V8 flags for every worker, including baselines. By default V8 counts received buffers
  * against a limit sized for small heaps and marks the whole heap ten times a second. It also
  * pretenures objects that retain those buffers.
  */
@@ -67,6 +70,7 @@ async function reply(run: () => Promise<unknown>): Promise<void> {
 async function callWorker<Response>(child: ChildProcess, request: object): Promise<Response> {
   const abort = new AbortController();
   const { signal } = abort;
+  const watchdog = setTimeout(() => child.kill('SIGKILL'), callTimeoutMs);
   try {
     const ended = once(child, 'exit', { signal });
     const responded = once(child, 'message', { signal });
@@ -79,6 +83,7 @@ async function callWorker<Response>(child: ChildProcess, request: object): Promi
     if ('failure' in message) throw new Error(`a worker failed: ${message.failure}`);
     return message.response;
   } finally {
+    clearTimeout(watchdog);
     abort.abort();
   }
 }

@@ -6,16 +6,13 @@ import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect, type TopicSpec } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
+import type { BenchContext } from '../harness/bench.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
-import {
-  HeldMemory,
-  waitForDeletion,
-  waitForQuietMachine,
-  warmMemory,
-} from '../harness/page-cache.ts';
+import { HeldMemory, waitForDeletion } from '../harness/page-cache.ts';
+import type { Figures } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import type { LoadRequest, LoadResponse, LoadTopic, ProduceRequest } from './requests.ts';
-import type { Tally } from './values.ts';
+import { checkTally, type Tally } from './values.ts';
 
 const replicationTimeoutMs = 10_000;
 const none = { tally: { records: 0, sum: 0 } };
@@ -29,8 +26,8 @@ interface WarmUpLoad {
  * Uses small batches because the JIT optimizes by call count, and large batches run the per-batch
  * code only a few hundred times a second.
  */
-export function warmUpLoad(isQuick: boolean): WarmUpLoad {
-  return { bytes: isQuick ? 100e6 : 400e6, batchBytes: 4 * 1024 };
+export function warmUpLoad({ isQuick, scale }: BenchContext): WarmUpLoad {
+  return { bytes: (isQuick ? 100e6 : 400e6) * scale, batchBytes: 4 * 1024 };
 }
 
 export interface TopicShape {
@@ -39,16 +36,6 @@ export interface TopicShape {
   readonly valueBytes: number;
   /** Page cache to warm per node before the round. See `warmMemory`. */
   readonly warmBytes?: number;
-}
-
-/** Throughput and CPU cost of one round. */
-export interface RoundResult {
-  readonly recordsPerSecond: number;
-  readonly megabytesPerSecond: number;
-  readonly clientCpuPerGB: number;
-  readonly nodesCpuPerGB: number;
-  /** Send-to-acknowledgement latency. Set only for a saturated writer. */
-  readonly latency: LoadResponse['latency'];
 }
 
 export class LoadCluster implements AsyncDisposable {
@@ -120,7 +107,7 @@ export class LoadCluster implements AsyncDisposable {
     request: ProduceRequest,
     warmUp = 0,
     prepared?: () => Promise<void>,
-  ): Promise<RoundResult> {
+  ): Promise<Figures> {
     const before =
       warmUp === 0 ? none : await this.#send({ ...request, count: warmUp, isSaturated: false });
     await prepared?.();
@@ -132,17 +119,19 @@ export class LoadCluster implements AsyncDisposable {
       records: before.tally.records + records,
       sum: before.tally.sum + sum,
     });
-    return roundResult(request, response, nodesCpu);
+    return {
+      ...transferFigures(response, request.valueBytes, nodesCpu),
+      ...(response.latency && { p99_ms: response.latency.p99 }),
+    };
   }
 
-  /** Warms `bytes` of page cache for each of the three nodes. */
-  warm(bytes: number): Promise<void> {
-    return warmMemory(this.cluster.directory, 3 * bytes);
-  }
-
-  /** Waits for memory reclaim stalls to end. */
-  waitUntilQuiet(): Promise<void> {
-    return waitForQuietMachine(this.cluster.directory);
+  /** Measures writing `count` records with `sendBatch`, and then reading them in a group. */
+  produceAndConsume(topic: LoadTopic, count: number, inFlight: number): Promise<Figures> {
+    const load = { count, inFlight, form: 'batch', acks: 'all', isKeyed: false } as const;
+    return measureWriteAndRead(this.cluster.nodes, topic.valueBytes, {
+      write: () => this.#send({ ...topic, ...load, kind: 'produce' }),
+      read: () => this.consumer.call({ ...topic, kind: 'consume', group: topic.topic, count }),
+    });
   }
 
   /** Reads every replica and compares what it holds with what was acknowledged. */
@@ -209,19 +198,38 @@ export function logFolders({ nodes }: ProcessCluster): string[] {
   return nodes.map(({ data }) => join(data, 'logs'));
 }
 
-function roundResult(
-  request: ProduceRequest,
-  response: LoadResponse,
+type Transfer = Pick<LoadResponse, 'tally' | 'seconds' | 'cpuSeconds' | 'measured'>;
+
+/** Returns the throughput and CPU cost of a transfer, with `prefix` before each figure's name. */
+function transferFigures(
+  transfer: Transfer,
+  valueBytes: number,
   nodesCpu: number,
-): RoundResult {
-  const gigabytes = (request.count * request.valueBytes) / 1e9;
-  const recordsPerSecond = (response.measured ?? request.count) / response.seconds;
+  prefix = '',
+): Figures {
+  const { tally, seconds, cpuSeconds, measured = tally.records } = transfer;
+  const gigabytes = (tally.records * valueBytes) / 1e9;
   return {
-    recordsPerSecond,
-    megabytesPerSecond: (recordsPerSecond * request.valueBytes) / 1e6,
-    clientCpuPerGB: response.cpuSeconds / gigabytes,
-    nodesCpuPerGB: nodesCpu / gigabytes,
-    latency: response.latency,
+    [`${prefix}MB_per_s`]: (measured * valueBytes) / 1e6 / seconds,
+    [`${prefix}cpu_s_per_GB_nodes`]: nodesCpu / gigabytes,
+    [`${prefix}cpu_s_per_GB_client`]: cpuSeconds / gigabytes,
+  };
+}
+
+/** Measures a write and then a read, for any system and client. Throws if their records differ. */
+export async function measureWriteAndRead(
+  nodes: ReadonlyArray<{ readonly pid: number }>,
+  valueBytes: number,
+  client: { write(): Promise<Transfer>; read(): Promise<Transfer> },
+): Promise<Figures> {
+  const cpuAtStart = cpuSecondsOfAll(nodes);
+  const written = await client.write();
+  const cpuAfterWrite = cpuSecondsOfAll(nodes);
+  const read = await client.read();
+  checkTally(written.tally, read.tally);
+  return {
+    ...transferFigures(written, valueBytes, cpuAfterWrite - cpuAtStart, 'produce_'),
+    ...transferFigures(read, valueBytes, cpuSecondsOfAll(nodes) - cpuAfterWrite, 'consume_'),
   };
 }
 
@@ -230,7 +238,7 @@ function startLoadClient(): Worker<LoadRequest, LoadResponse> {
 }
 
 /** CPU seconds of several processes since their start. */
-export function cpuSecondsOfAll(processes: Iterable<{ readonly pid: number }>): number {
+function cpuSecondsOfAll(processes: Iterable<{ readonly pid: number }>): number {
   let seconds = 0;
   for (const { pid } of processes) seconds += cpuSecondsOf(pid);
   return seconds;

@@ -4,7 +4,7 @@ import type { Client, connect as Connect, Producer } from '../../client/index.ts
 import { serveWorker } from '../harness/worker.ts';
 import type { LoadOutcome, LoadRequest, LoadResponse, ProduceRequest } from './requests.ts';
 import { ValueRing } from './values.ts';
-import { consumeLoad, pacedLoad, produceLoad, verifyReplica } from './workloads.ts';
+import { consumeLoad, produceLoad, verifyReplica } from './workloads.ts';
 
 /** Larger than any workload's in-flight limit. */
 const bufferBytesMax = 256 * 1024 * 1024;
@@ -69,8 +69,6 @@ async function run(request: LoadRequest): Promise<LoadOutcome> {
   const client = await connectBuilt(request.brokers);
   try {
     switch (request.kind) {
-      case 'paced':
-        return await pacedLoad(client, request, ringOf(request.valueBytes));
       case 'consume':
         return await consumeLoad(client, request);
       case 'verify':

@@ -2,7 +2,6 @@
 
 import type { LatencySummary } from '../../client/cli/load/latency-histogram.ts';
 import type { Acks } from '../../client/index.ts';
-import type { LatencyBucket } from '../harness/latency-buckets.ts';
 import type { Tally } from './values.ts';
 
 /** A topic of records of one size. */
@@ -29,24 +28,11 @@ export interface ProduceRequest extends LoadTopic {
   readonly isSaturated?: boolean;
 }
 
-/** Open loop: produces at a fixed rate without waiting for acknowledgements. */
-export interface PacedRequest extends LoadTopic {
-  readonly kind: 'paced';
-  readonly acks: Acks;
-  readonly recordsPerSecond: number;
-  readonly count: number;
-  /** Number of initial records, out of `count`, that are not measured. */
-  readonly warmUp: number;
-}
-
 /** Consumes `count` records from the earliest offset in a single-member group. */
 export interface ConsumeRequest extends LoadTopic {
   readonly kind: 'consume';
   readonly group: string;
   readonly count: number;
-  /** Measure latency from the send time in each value, skipping the first `warmUp` records. */
-  readonly isTimed: boolean;
-  readonly warmUp: number;
 }
 
 /** Counts and checksums one node's replica of every partition. */
@@ -55,7 +41,7 @@ export interface VerifyRequest extends LoadTopic {
   readonly node: number;
 }
 
-export type LoadRequest = ProduceRequest | PacedRequest | ConsumeRequest | VerifyRequest;
+export type LoadRequest = ProduceRequest | ConsumeRequest | VerifyRequest;
 
 export interface LoadResponse {
   readonly seconds: number;
@@ -66,10 +52,6 @@ export interface LoadResponse {
   /** The records acknowledged or read. */
   readonly tally: Tally;
   readonly latency: LatencySummary | undefined;
-  /** Raw latency histogram. Set only for `paced` requests. */
-  readonly buckets?: readonly LatencyBucket[];
-  /** How far behind schedule records were sent. Set only for `paced` requests. */
-  readonly lateness?: LatencySummary;
   /** The first few error messages. */
   readonly errors: readonly string[];
 }

@@ -1,16 +1,21 @@
 /**
  * Record values, drawn from a ring of random buffers. Replicas are verified by record count and the
- * sum of the value checksums, which does not depend on order across partitions.
+ * sum of the value fingerprints, which does not depend on order across partitions.
  */
-import { crc32c } from '../../proto/records/crc32c.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
-/** Prefix reserved for the scheduled send time. The checksum skips it. */
-const timeBytes = 8;
 /** A prime, so that the ring does not align with batch sizes or partition counts. */
 const ringSize = 9_973;
 
-/** A number of records and the sum of the checksums of their values. */
+/** Throws unless the records read are exactly those written. */
+export function checkTally(written: Tally, read: Tally): void {
+  if (read.records === written.records && read.sum === written.sum) return;
+  throw new Error(
+    `wrote ${written.records} records with sum ${written.sum}, but read ${read.records} with sum ${read.sum}`,
+  );
+}
+
+/** A number of records and the sum of the fingerprints of their values. */
 export interface Tally {
   readonly records: number;
   readonly sum: number;
@@ -22,7 +27,7 @@ export class ValueRing {
 
   constructor(valueBytes: number) {
     this.#values = randomPayloads(ringSize, valueBytes);
-    this.#sums = this.#values.map(checksumOf);
+    this.#sums = this.#values.map(fingerprintOf);
   }
 
   at(index: number): Buffer {
@@ -31,27 +36,21 @@ export class ValueRing {
     return value;
   }
 
-  /** Returns a copy of the value, stamped with its scheduled send time. */
-  timed(index: number, intendedMs: number): Buffer {
-    const from = this.at(index);
-    const value = Buffer.allocUnsafe(from.length);
-    value.writeDoubleLE(intendedMs, 0);
-    from.copy(value, timeBytes, timeBytes);
-    return value;
-  }
-
   /** Returns the expected tally of the first `count` values. */
   tally(count: number): Tally {
     const whole = Math.floor(count / ringSize);
     let sum = 0;
-    this.#sums.forEach((checksum, index) => {
-      sum += checksum * (whole + (index < count % ringSize ? 1 : 0));
+    this.#sums.forEach((fingerprint, index) => {
+      sum += fingerprint * (whole + (index < count % ringSize ? 1 : 0));
     });
     return { records: count, sum };
   }
 }
 
-/** Returns a 24-bit checksum, so that a sum of up to 2^29 of them is exact in a double. */
-export function checksumOf(value: Buffer): number {
-  return crc32c(value.subarray(timeBytes)) >>> 8;
+/**
+ * Identifies a value by its ends, which is cheap enough for a timed consumer. The batch's CRC covers
+ * the rest. With 24 bits, a sum of up to 2^29 fingerprints is exact in a double.
+ */
+export function fingerprintOf(value: Buffer): number {
+  return value.readUIntBE(0, 3) ^ value.readUIntBE(value.length - 3, 3);
 }

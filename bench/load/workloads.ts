@@ -1,18 +1,10 @@
-/** The workloads of a load worker: closed-loop produce, fixed-rate produce, consume and verify. */
+/** The workloads of a load worker: produce, consume and verify. */
 
-import { LatencyHistogram, sharedNow } from '../../client/cli/load/latency-histogram.ts';
-import { runOpenLoop } from '../../client/cli/load/open-loop.ts';
+import { LatencyHistogram } from '../../client/cli/load/latency-histogram.ts';
 import type { Client, Producer, ProducerRecord, ReadBatch, SentBatch } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { LatencyBuckets } from '../harness/latency-buckets.ts';
-import type {
-  ConsumeRequest,
-  LoadOutcome,
-  PacedRequest,
-  ProduceRequest,
-  VerifyRequest,
-} from './requests.ts';
-import { checksumOf, type ValueRing } from './values.ts';
+import type { ConsumeRequest, LoadOutcome, ProduceRequest, VerifyRequest } from './requests.ts';
+import { fingerprintOf, type ValueRing } from './values.ts';
 
 const groupBytes = 1024 * 1024;
 /** A writer samples latency by sending one in this many records through `send`. */
@@ -201,68 +193,10 @@ class SteadyStateMeter {
   }
 }
 
-/** Large enough for the open loop to keep sending through a stall, which then shows as latency. */
-const bufferBytesMax = 512 * 1024 * 1024;
-
-/** Produces at a fixed rate and records how late each record is sent and acknowledged. */
-export async function pacedLoad(
-  client: Client,
-  request: PacedRequest,
-  ring: ValueRing,
-): Promise<LoadOutcome> {
-  const { topic, acks, count, warmUp, recordsPerSecond } = request;
-  const producer = client.producer({ acks, bufferBytesMax });
-  const latency = new LatencyHistogram();
-  const lateness = new LatencyHistogram();
-  const buckets = new LatencyBuckets();
-  const errors: string[] = [];
-  const cpuBefore = process.cpuUsage();
-  const startedAt = performance.now();
-  let acknowledged = 0;
-  await runOpenLoop({
-    count,
-    recordsPerSecond,
-    send(index, dueMs, decided) {
-      if (index >= warmUp) lateness.record(sharedNow() - dueMs);
-      producer.send({ topic, value: ring.timed(index, dueMs) }).then(
-        () => {
-          acknowledged++;
-          if (index >= warmUp) {
-            const tookMs = sharedNow() - dueMs;
-            latency.record(tookMs);
-            buckets.record(tookMs);
-          }
-          decided();
-        },
-        (caught: unknown) => {
-          recordError(errors, caught);
-          decided();
-        },
-      );
-    },
-  });
-  const seconds = (performance.now() - startedAt) / 1000;
-  const cpu = process.cpuUsage(cpuBefore);
-  await producer.close();
-  return {
-    seconds,
-    cpu,
-    tally: ring.tally(acknowledged),
-    latency: latency.summary(),
-    lateness: lateness.summary(),
-    buckets: buckets.all,
-    errors,
-  };
-}
-
-/**
- * Consumes from the earliest offset, touching the first and last byte of each value. Timed from the
- * first record to the last.
- */
+/** Consumes and tallies from the earliest offset. Timed from the first record to the last. */
 export async function consumeLoad(client: Client, request: ConsumeRequest): Promise<LoadOutcome> {
-  const { group, topic, count, isTimed, warmUp } = request;
+  const { group, topic, count } = request;
   const consumer = client.consumer({ group, topics: [topic], from: 'earliest' });
-  const histogram = isTimed ? new LatencyHistogram() : undefined;
   let records = 0;
   let sum = 0;
   let cpuBefore = process.cpuUsage();
@@ -273,14 +207,13 @@ export async function consumeLoad(client: Client, request: ConsumeRequest): Prom
       startedAt = performance.now();
       cpuBefore = process.cpuUsage();
     }
-    sum += (value[0] ?? 0) + (value[value.length - 1] ?? 0);
-    if (records >= warmUp) histogram?.record(sharedNow() - value.readDoubleLE(0));
+    sum += fingerprintOf(value);
     if (++records === count) break;
   }
   const seconds = (performance.now() - startedAt) / 1000;
   const cpu = process.cpuUsage(cpuBefore);
   await consumer.close();
-  return { seconds, cpu, tally: { records, sum }, latency: histogram?.summary(), errors: [] };
+  return { seconds, cpu, tally: { records, sum }, latency: undefined, errors: [] };
 }
 
 const verifyTimeoutMs = 60_000;
@@ -304,7 +237,7 @@ export async function verifyReplica(client: Client, request: VerifyRequest): Pro
     const cursor = batch.cursor();
     while (cursor.next()) {
       records++;
-      sum += checksumOf(cursor.value() ?? Buffer.alloc(0));
+      sum += fingerprintOf(cursor.value() ?? Buffer.alloc(0));
     }
   };
   try {

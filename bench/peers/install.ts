@@ -1,15 +1,15 @@
 /**
- * `npm run peers`: installs Kafka from Maven Central and NATS from the Go module proxy. Skips a
- * peer that is already installed, and exits with 1 if an installation fails.
+ * `npm run peers`: builds the load driver, and installs Kafka from Maven Central and NATS from the Go
+ * module proxy unless they are there. Needs Go, Maven and Java 17. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
+  driverProgram,
+  driverSource,
   kafkaJars,
-  kafkaMissingReason,
   kafkaVersion,
-  natsMissingReason,
   natsServer,
   natsVersion,
   peersPath,
@@ -40,6 +40,10 @@ function installNats(workPath: string): void {
   renameSync(join(workPath, 'nats-server'), natsServer);
 }
 
+function buildDriver(): void {
+  run('go', ['build', '-buildvcs=false', '-o', driverProgram, '.'], driverSource);
+}
+
 function run(
   command: string,
   argv: readonly string[],
@@ -56,12 +60,14 @@ function run(
 }
 
 const peers = [
-  { name: `Kafka ${kafkaVersion}`, why: kafkaMissingReason, install: installKafka },
-  { name: `NATS ${natsVersion}`, why: natsMissingReason, install: installNats },
+  // The source may have changed, and Go's cache makes a rebuild quick.
+  { name: driverProgram, isInstalled: false, install: buildDriver },
+  { name: `Kafka ${kafkaVersion}`, isInstalled: existsSync(kafkaJars), install: installKafka },
+  { name: `NATS ${natsVersion}`, isInstalled: existsSync(natsServer), install: installNats },
 ];
 mkdirSync(peersPath, { recursive: true });
-for (const { name, why, install } of peers) {
-  if (why() === undefined) {
+for (const { name, isInstalled, install } of peers) {
+  if (isInstalled) {
     process.stderr.write(`${name} is already installed\n`);
     continue;
   }

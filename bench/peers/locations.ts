@@ -1,9 +1,8 @@
 /**
  * Versions and install paths of the peers, the systems that Highwater is compared with. `npm run
- * peers` installs them, and `compare` skips any that are missing.
+ * peers` installs them.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -20,21 +19,9 @@ export const peersPath =
 
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
+export const driverProgram = join(peersPath, 'driver');
+export const driverSource = fileURLToPath(new URL('../driver', import.meta.url));
 
-/** Returns the reason why Kafka cannot run, or undefined if it can. */
-export function kafkaMissingReason(): string | undefined {
-  const isInstalled =
-    existsSync(kafkaJars) && readdirSync(kafkaJars).some((name) => name.startsWith('kafka_2.13'));
-  if (!isInstalled)
-    return `Kafka ${kafkaVersion} is not installed in ${kafkaJars}; run "npm run peers" (needs mvn and JDK 17 or later)`;
-  // ToolHost.java is compiled at launch, so a JRE is not enough.
-  if (spawnSync('javac', ['-version'], { stdio: 'ignore' }).status !== 0)
-    return `Kafka ${kafkaVersion} is installed in ${kafkaJars}, but javac is not on the PATH; install a JDK`;
-  return undefined;
-}
-
-/** Returns the reason why NATS cannot run, or undefined if it can. */
-export function natsMissingReason(): string | undefined {
-  if (existsSync(natsServer)) return undefined;
-  return `nats-server ${natsVersion} is not installed at ${natsServer}; run "npm run peers" (needs Go)`;
+export function requireInstalled(path: string): void {
+  if (!existsSync(path)) throw new Error(`${path} is missing; run "npm run peers"`);
 }

@@ -1,8 +1,8 @@
 /** Compares the public producer's throughput with the bare pipeline's. */
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
 import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
-import { interleave, median, ratios, warmUpNote, warmUpUntilStable } from '../harness/rounds.ts';
-import { LoadCluster, type RoundResult, warmUpLoad } from '../load/load-cluster.ts';
+import { type Figures, Rounds } from '../harness/rounds.ts';
+import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 import type { BarePipeline } from '../pipeline/bare-pipeline.ts';
 import { withBarePipeline } from '../pipeline/bare-pipeline.ts';
 
@@ -14,7 +14,6 @@ const forms = [
   { name: 'send_1KB', form: 'send', valueBytes: 1024, share: 0.6 },
   { name: 'send_100B', form: 'send', valueBytes: 100, share: 0.1 },
 ] as const;
-type FormName = (typeof forms)[number]['name'];
 
 export const produceBench: Bench = {
   name: 'produce',
@@ -53,69 +52,47 @@ interface Sides {
 }
 
 async function measure(context: BenchContext, { bare, ours }: Sides): Promise<BenchOutcome> {
-  const bytes = maxRoundBytes;
-  const results = new Map<FormName, RoundResult[]>(forms.map(({ name }) => [name, []]));
-  const bareCpu: number[] = [];
-  const contenders = [
-    {
-      name: 'bare' as const,
-      measure: async (): Promise<number> => {
-        const count = Math.floor(bytes / batchBytes);
-        const result = await bare.run({ flush: 'os', batchBytes, count });
-        for (const error of result.errors) context.invalid(error);
-        bareCpu.push(result.producerCpuPerGB);
-        context.progress(`bare: ${result.megabytesPerSecond.toFixed(0)} MB/s`);
-        return result.megabytesPerSecond;
-      },
-    },
-    ...forms.map(({ name, form, valueBytes, share }) => ({
-      name,
-      measure: async (): Promise<number> => {
-        const count = Math.floor((bytes * share) / valueBytes);
-        const inFlight = form === 'batch' ? inFlightBytes : 10_000;
-        const warmUp = Math.floor(count / 10);
-        const warmBytes = (warmUp + count) * valueBytes;
-        const shape = { partitions: 1, flush: 'os', valueBytes, warmBytes } as const;
-        const load = { form, count, inFlight, acks: 'all', isKeyed: false } as const;
-        const result = await ours.withTopic(shape, (topic) =>
-          ours.produce({ ...topic, kind: 'produce', ...load }, warmUp),
-        );
-        results.get(name)?.push(result);
-        context.progress(`${name}: ${result.megabytesPerSecond.toFixed(0)} MB/s`);
-        return result.megabytesPerSecond;
-      },
-    })),
-  ];
-  const settling = warmUpLoad(context.isQuick);
-  await ours.warmUp(settling);
-  const small = Math.floor(settling.bytes / settling.batchBytes);
-  await bare.run({ flush: 'os', batchBytes: settling.batchBytes, count: small });
-  await warmUpUntilStable(context.isQuick ? 3 : 4, contenders);
-  for (const list of [...results.values(), bareCpu]) list.length = 0;
-  const rounds = await interleave(context.isQuick ? 3 : 11, contenders);
-  const samples: Record<string, readonly number[]> = {
-    batch_1KB_vs_bare: ratios(rounds.batch_1KB, rounds.bare),
-    batch_100B_vs_bare: ratios(rounds.batch_100B, rounds.bare),
-    send_1KB_vs_batch: ratios(rounds.send_1KB, rounds.batch_1KB),
-    cpu_s_per_GB_client: (results.get('batch_1KB') ?? []).map((round) => round.clientCpuPerGB),
-    bare_MB_per_s: rounds.bare,
-    bare_cpu_s_per_GB_client: bareCpu,
+  const bytes = maxRoundBytes * context.scale;
+  const runBare = async (load: { bytes: number; batchBytes: number }): Promise<Figures> => {
+    const count = Math.floor(load.bytes / load.batchBytes);
+    const result = await bare.run({ flush: 'os', batchBytes: load.batchBytes, count });
+    for (const error of result.errors) context.invalid(error);
+    return { MB_per_s: result.megabytesPerSecond, cpu_s_per_GB_client: result.producerCpuPerGB };
   };
-  for (const [name, list] of results) {
-    samples[`${name}_MB_per_s`] = list.map((round) => round.megabytesPerSecond);
-    samples[`${name}_records_per_s`] = list.map((round) => round.recordsPerSecond);
-    samples[`${name}_cpu_s_per_GB_client`] = list.map((round) => round.clientCpuPerGB);
-    samples[`${name}_cpu_s_per_GB_nodes`] = list.map((round) => round.nodesCpuPerGB);
-  }
-  const figures = Object.fromEntries(
-    Object.entries(samples).map(([key, values]) => [key, median(values)]),
+  const contenders = {
+    bare: () => runBare({ bytes, batchBytes }),
+    ...Object.fromEntries(forms.map((form) => [form.name, () => runForm(ours, form, bytes)])),
+  };
+  await ours.warmUp(warmUpLoad(context));
+  await runBare(warmUpLoad(context));
+  const rounds = new Rounds(context);
+  await rounds.warmUp(3, contenders);
+  await rounds.measure(context.isQuick ? 3 : 11, contenders);
+  rounds.addRatio('batch_1KB_vs_bare', 'batch_1KB_MB_per_s', 'bare_MB_per_s');
+  rounds.addRatio('batch_100B_vs_bare', 'batch_100B_MB_per_s', 'bare_MB_per_s');
+  rounds.addRatio('send_1KB_vs_batch', 'send_1KB_MB_per_s', 'batch_1KB_MB_per_s');
+  const cpu = rounds.median('batch_1KB_cpu_s_per_GB_client');
+  return { ...rounds.summarize({ cpu_s_per_GB_client: cpu }), parity };
+}
+
+function runForm(
+  ours: LoadCluster,
+  { form, valueBytes, share }: (typeof forms)[number],
+  bytes: number,
+): Promise<Figures> {
+  const count = Math.floor((bytes * share) / valueBytes);
+  const inFlight = form === 'batch' ? inFlightBytes : 10_000;
+  const warmUp = Math.floor(count / 10);
+  const warmBytes = (warmUp + count) * valueBytes;
+  const load = { form, count, inFlight, acks: 'all', isKeyed: false } as const;
+  return ours.withTopic({ partitions: 1, flush: 'os', valueBytes, warmBytes }, (topic) =>
+    ours.produce({ ...topic, kind: 'produce', ...load }, warmUp),
   );
-  return { figures, samples, parity };
 }
 
 const parity: BenchOutcome['parity'] = {
   page_cache: pageCacheNote,
-  warm_up: warmUpNote,
+  warm_up: 'small batches, then three unmeasured rounds of every contender',
   connections:
     'opened before timing: once for the bare producer, and per topic for Highwater, which first sends 10% extra records',
   processes: 'one producer and three nodes on each side',

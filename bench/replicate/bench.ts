@@ -14,7 +14,7 @@ import {
   waitForDeletion,
   warmMemory,
 } from '../harness/page-cache.ts';
-import { interleave, median, ratios, warmUpNote, warmUpUntilStable } from '../harness/rounds.ts';
+import { type Contenders, type Figures, Rounds } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import { createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
 import {
@@ -46,11 +46,6 @@ export const replicateBench: Bench = {
       })),
     ),
     {
-      key: 'cpu_s_per_GB_nodes',
-      goal: { atMost: 4.6 },
-      meaning: 'CPU of the three nodes together, 512K, page cache',
-    },
-    {
       key: 'rss_MB_stalled',
       goal: { atMost: 256 },
       meaning: 'peak node memory with stalled consumers and a paused follower',
@@ -65,7 +60,7 @@ export const replicateBench: Bench = {
     context.progress('stalled consumers and follower');
     const stalled = await measureStalled(await context.freshDirectory('stalled'), {
       batchBytes: 128 * 1024,
-      count: Math.floor((context.isQuick ? 400e6 : 1e9) / (128 * 1024)),
+      count: Math.floor(((context.isQuick ? 400e6 : 1e9) * context.scale) / (128 * 1024)),
     });
     for (const error of stalled.errors) context.invalid(`stalled: ${error}`);
     return { ...outcome, figures: { ...outcome.figures, rss_MB_stalled: stalled.megabytes } };
@@ -75,72 +70,37 @@ export const replicateBench: Bench = {
 type Side = { run(round: Parameters<BarePipeline['run']>[0]): Promise<PipelineResult> };
 type Sides = { readonly bare: Side; readonly ours: Side };
 
-const figuresOfRound: Readonly<Record<string, (result: PipelineResult) => number>> = {
-  MB_per_s: (result) => result.megabytesPerSecond,
-  cpu_s_per_GB: (result) => result.nodesCpuPerGB,
-  cpu_s_per_GB_leader: (result) => result.leaderCpuPerGB,
-  cpu_s_per_GB_follower: (result) => (result.nodesCpuPerGB - result.leaderCpuPerGB) / 2,
-};
-
 async function measureRounds(context: BenchContext, sides: Sides): Promise<BenchOutcome> {
-  const figures: Record<string, number> = {};
-  const samples: Record<string, readonly number[]> = {};
-  const bytes = context.isQuick ? 250e6 : maxRoundBytes;
-  context.progress('warm-up');
-  await warmUp(context, sides, bytes);
+  const bytes = (context.isQuick ? 250e6 : maxRoundBytes) * context.scale;
+  const contenders = (key: string, flush: 'os' | 'ack', batchBytes: number): Contenders => {
+    const run = async (side: Side): Promise<Figures> => {
+      const result = await side.run({ flush, batchBytes, count: Math.floor(bytes / batchBytes) });
+      for (const error of result.errors) context.invalid(`${key}: ${error}`);
+      return {
+        MB_per_s: result.megabytesPerSecond,
+        cpu_s_per_GB: result.nodesCpuPerGB,
+        cpu_s_per_GB_leader: result.leaderCpuPerGB,
+      };
+    };
+    return { [`${key}_ours`]: () => run(sides.ours), [`${key}_bare`]: () => run(sides.bare) };
+  };
+  const rounds = new Rounds(context);
+  // Small batches warm up faster, because the JIT optimizes by call count and not by bytes.
+  await rounds.warmUp(6, contenders(`all_os_${small.name}`, 'os', small.batchBytes));
   for (const { name, batchBytes } of context.isQuick ? sizes : [small, ...sizes]) {
     for (const flush of flushes) {
       const key = `all_${flush}_${name}`;
-      context.progress(key);
-      const count = Math.floor(bytes / batchBytes);
-      const results: Record<'ours' | 'bare', PipelineResult[]> = { ours: [], bare: [] };
-      const measured = (['ours', 'bare'] as const).map((side) => ({
-        name: side,
-        measure: async (): Promise<number> => {
-          const result = await sides[side].run({ flush, batchBytes, count });
-          for (const error of result.errors) context.invalid(`${key}: ${error}`);
-          results[side].push(result);
-          return result.megabytesPerSecond;
-        },
-      }));
-      const rounds = await interleave(context.isQuick ? 3 : 11, measured);
-      samples[`${key}_vs_bare`] = ratios(rounds.ours, rounds.bare);
-      figures[`${key}_vs_bare`] = median(samples[`${key}_vs_bare`] ?? []);
-      for (const side of ['ours', 'bare'] as const) {
-        for (const [figure, pick] of Object.entries(figuresOfRound)) {
-          const values = results[side].map(pick);
-          samples[`${key}_${side}_${figure}`] = values;
-          figures[`${key}_${side}_${figure}`] = median(values);
-        }
-      }
+      await rounds.measure(context.isQuick ? 3 : 11, contenders(key, flush, batchBytes));
+      rounds.addRatio(`${key}_vs_bare`, `${key}_ours_MB_per_s`, `${key}_bare_MB_per_s`);
     }
   }
-  figures['cpu_s_per_GB_nodes'] = figures['all_os_512K_ours_cpu_s_per_GB'] ?? Number.NaN;
-  figures['cpu_s_per_GB_nodes_bare'] = figures['all_os_512K_bare_cpu_s_per_GB'] ?? Number.NaN;
-  return { figures, samples, parity };
-}
-
-/** Warms up with small batches, because the JIT optimizes by call count and not by bytes. */
-async function warmUp(context: BenchContext, sides: Sides, bytes: number): Promise<void> {
-  const round = {
-    flush: 'os',
-    batchBytes: small.batchBytes,
-    count: Math.floor(bytes / small.batchBytes),
-  } as const;
-  const measured = (['ours', 'bare'] as const).map((name) => ({
-    name,
-    measure: async (): Promise<number> => {
-      const result = await sides[name].run(round);
-      for (const error of result.errors) context.invalid(`warm-up: ${error}`);
-      return result.megabytesPerSecond;
-    },
-  }));
-  await warmUpUntilStable(context.isQuick ? 10 : 5, measured);
+  const cpu = rounds.median('all_os_512K_ours_cpu_s_per_GB');
+  return { ...rounds.summarize({ cpu_s_per_GB_nodes: cpu }), parity };
 }
 
 const parity: BenchOutcome['parity'] = {
   page_cache: pageCacheNote,
-  warm_up: `in batches of 16 KiB: ${warmUpNote}`,
+  warm_up: 'six unmeasured rounds in batches of 16 KiB',
   processes: 'one producer and three nodes on each side',
   replicas: 3,
   acks: 'all: stored by the leader and both followers',

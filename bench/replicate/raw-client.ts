@@ -3,6 +3,7 @@
  * sends pre-built batches, verifies replicas and simulates stalled consumers.
  */
 
+import { until } from '../../broker/testing/cluster-view.ts';
 import { type FetchResponse, fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import {
   type ProduceResponse,
@@ -16,7 +17,7 @@ import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { serveWorker } from '../harness/worker.ts';
-import { BatchPool } from '../log/batches.ts';
+import { BatchPool } from '../pipeline/batches.ts';
 import { inFlightBytes } from '../pipeline/requests.ts';
 
 export type ClientRequest =
@@ -110,19 +111,19 @@ async function send({ address, topicId, batchBytes, count }: Send): Promise<Clie
   return { seconds: (performance.now() - startedAt) / 1000, batches: acknowledged, errors };
 }
 
-/** Waits for the broker to learn that it leads the newly created topic. */
+/**
+ * Waits for the broker to learn that it leads the newly created topic. Errors are retried, because
+ * building a batch pool on a slow machine can block this process beyond the keepalive timeout.
+ */
 async function waitForLeadership(address: string, topicId: string): Promise<void> {
   const at = { kind: 'latest', value: true } as const;
   const query = { topicId: topicId as TopicId, topic: '', partition, at };
-  for (let attempt = 0; attempt < 500; attempt++) {
-    const { partitions } = await channelTo(address).unary(
-      fetchService.listOffsets,
-      { partitions: [query], level: 'leader' },
-      { deadlineMs: 5_000 },
-    );
-    if (partitions[0]?.failure === undefined) return;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+  const request = { partitions: [query], level: 'leader' } as const;
+  await until(
+    () => channelTo(address).unary(fetchService.listOffsets, request, { deadlineMs: 5_000 }),
+    ({ partitions }) => partitions[0]?.failure === undefined,
+    `${address} leads the topic`,
+  );
 }
 
 /**

@@ -24,7 +24,6 @@ const machine = {
 const outcome = {
   figures: { ratio: 1.5 },
   samples: { ratio: [1.4, 1.5, 1.6] },
-  histograms: { 'load: ours': [[160, 3]] as const },
   parity: { limits: ['one machine', 'one disk'] },
 };
 
@@ -44,12 +43,5 @@ describe('benchmark report', () => {
   test('is invalid when a performance target is neither measured nor skipped', () => {
     const report = makeReport(bench, outcome, { machine, invalid: [] });
     expect(report).toMatchObject({ valid: false, invalid: ['no figure for other'] });
-  });
-
-  test('includes the raw histograms in its JSON form', () => {
-    const report = makeReport(bench, outcome, { machine, invalid: [] });
-    expect(JSON.parse(JSON.stringify(report))).toMatchObject({
-      histograms: { 'load: ours': [[160, 3]] },
-    });
   });
 });

@@ -1,12 +1,8 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import {
-  loadKafkajs,
-  loadPlatformatic,
-  type PlatformaticCodec,
-} from '../../../bench/codec/peer-codecs.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import { findCodec, loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { compressionId, compressionNames } from '../../../proto/records/compression-id.ts';
+import { loadKafkajs, loadPlatformatic, type PlatformaticCodec } from './peer-codecs.ts';
 import {
   decodeWithKafkajs,
   decodeWithPlatformatic,

@@ -1,5 +1,5 @@
 /** Adapts the batch codecs of kafkajs and @platformatic/kafka to one record type. */
-import type { KafkajsCodec, PlatformaticCodec } from '../../../bench/codec/peer-codecs.ts';
+import type { KafkajsCodec, PlatformaticCodec } from './peer-codecs.ts';
 
 export interface PeerRecord {
   readonly timestamp: number;

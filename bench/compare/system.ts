@@ -1,0 +1,117 @@
+/** The rounds of `compare`, which the driver runs in the same way against every system. */
+import { until } from '../../broker/testing/cluster-view.ts';
+import { diskMegabytes } from '../harness/machine.ts';
+import type { Figures } from '../harness/rounds.ts';
+import { type DriverResult, type DriverTopic, drive, driverValueBytes } from '../load/driver.ts';
+import { measureWriteAndRead } from '../load/load-cluster.ts';
+import { checkTally } from '../load/values.ts';
+
+export type Flush = 'os' | 'ack';
+
+interface SystemNode {
+  readonly pid: number;
+  readonly data: string;
+  start(): void;
+  ready(): Promise<void>;
+  kill(signal: 'SIGKILL'): Promise<unknown>;
+}
+
+interface Cluster {
+  readonly brokers: readonly string[];
+  /** In the order of their IDs, which start at 1. */
+  readonly nodes: readonly SystemNode[];
+}
+
+/** The topic settings for each flush mode. NATS is measured only at its default. */
+const flushSettings = {
+  highwater: { os: 'flush=os', ack: 'flush=ack' },
+  kafka: { os: '', ack: 'flush.messages=1' },
+  nats: { os: '', ack: '' },
+} as const;
+
+export const partitionCount = 6;
+const recordsPerTransaction = 10;
+/** By default, franz-go refreshes metadata at most every 5 s. An earlier kill would measure that. */
+const killAtSecond = 6;
+/** Allows for the growth of internal topics while waiting for a deletion. */
+const leftoverMegabytes = 200;
+
+export class System {
+  readonly #kind: keyof typeof flushSettings;
+  readonly #cluster: Cluster;
+  #topics = 0;
+
+  constructor(kind: keyof typeof flushSettings, cluster: Cluster) {
+    this.#kind = kind;
+    this.#cluster = cluster;
+  }
+
+  /** Writes `records` as fast as possible, and then reads them. */
+  throughput(records: number, flush: Flush): Promise<Figures> {
+    const toTransfer = (result: DriverResult) => ({ ...result, tally: result });
+    return this.#withTopic(partitionCount, flush, (topic) =>
+      measureWriteAndRead(this.#cluster.nodes, driverValueBytes, {
+        write: () => drive('produce', topic, { records }).then(toTransfer),
+        read: () => drive('consume', topic).then(toTransfer),
+      }),
+    );
+  }
+
+  /** Measures the time to acknowledgement at a fixed rate. */
+  latency(megabytesPerSecond: number, seconds: number): Promise<Figures> {
+    const rate = (megabytesPerSecond * 1e6) / driverValueBytes;
+    return this.#withTopic(partitionCount, 'os', async (topic) => {
+      const written = await drive('produce', topic, { rate, seconds });
+      checkTally(written, await drive('consume', topic));
+      return { MB_per_s: written.megabytesPerSecond, p50_ms: written.p50Ms, p99_ms: written.p99Ms };
+    });
+  }
+
+  transactions(seconds: number): Promise<Figures> {
+    return this.#withTopic(3, 'os', async (topic) => {
+      const written = await drive('transact', topic, { seconds });
+      checkTally(written, await drive('consume', topic, { committed: true }));
+      const commits = written.records / recordsPerTransaction;
+      return { per_s: commits / written.seconds, p50_ms: written.p50Ms, p99_ms: written.p99Ms };
+    });
+  }
+
+  /** Kills a partition's leader under light load, and restarts it once the producer has finished. */
+  killLeader(): Promise<Figures> {
+    return this.#withTopic(1, 'os', async (topic, { leader = 0 }) => {
+      const node = this.#cluster.nodes[leader - 1];
+      if (node === undefined) throw new Error(`the leader, node ${leader}, is not in the cluster`);
+      let second = 0;
+      const written = await drive('produce', topic, {
+        defaults: true,
+        rate: 1000,
+        seconds: killAtSecond + 2,
+        onTick() {
+          if (++second === killAtSecond) void node.kill('SIGKILL');
+        },
+      });
+      node.start();
+      await node.ready();
+      checkTally(written, await drive('consume', topic));
+      return { gap_ms: written.maxGapMs };
+    });
+  }
+
+  /** Runs a round on a new topic, then waits until its files no longer burden the next round. */
+  async #withTopic(
+    partitions: number,
+    flush: Flush,
+    run: (topic: DriverTopic, created: DriverResult) => Promise<Figures>,
+  ): Promise<Figures> {
+    const { brokers, nodes } = this.#cluster;
+    const protocol = this.#kind === 'nats' ? 'nats' : 'kafka';
+    const topic = { protocol, brokers, partitions, topic: `round-${this.#topics++}` } as const;
+    const used = (): Promise<number> => diskMegabytes(nodes.map(({ data }) => data));
+    const limit = (await used()) + leftoverMegabytes;
+    const created = await drive('create', topic, { config: flushSettings[this.#kind][flush] });
+    const figures = await run(topic, created);
+    await drive('delete', topic);
+    await until(used, (megabytes) => megabytes <= limit, `${topic.topic} is deleted`, 120_000);
+    return figures;
+  }
+}

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	replicas              = 3
+	recordsPerTransaction = 10
+)
+
+// connect returns a client with the same settings for every broker. Idempotence and acks=all are
+// franz-go's defaults.
+func connect(options ...kgo.Opt) *kgo.Client {
+	options = append(options,
+		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
+		kgo.DefaultProduceTopic(*topic),
+	)
+	if !*useDefaults {
+		options = append(options,
+			kgo.ProducerLinger(5*time.Millisecond),
+			kgo.ProducerBatchCompression(kgo.NoCompression()),
+			kgo.MaxBufferedBytes(32<<20),
+			kgo.MaxBufferedRecords(1<<20),
+			// With the default delays, a round would measure the client's sleep before a retry.
+			kgo.MetadataMinAge(100*time.Millisecond),
+			kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
+		)
+	}
+	return must(kgo.NewClient(options...))
+}
+
+// createTopic also writes an empty record to each partition, so that replication is running before
+// the measurement starts. The consumer ignores those records.
+func createTopic(ctx context.Context) result {
+	client := connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
+	admin := kadm.NewClient(client)
+	settings := map[string]*string{}
+	for setting := range strings.SplitSeq(*config, ",") {
+		if name, value, _ := strings.Cut(setting, "="); name != "" {
+			settings[name] = &value
+		}
+	}
+	retry(func() error {
+		if live, err := admin.ListBrokers(ctx); err != nil || len(live) < replicas {
+			return errors.Join(err, fmt.Errorf("%d of %d brokers are up", len(live), replicas))
+		}
+		return nil
+	})
+	must(admin.CreateTopic(ctx, int32(*partitions), replicas, settings, *topic))
+	var leader int32
+	retry(func() error {
+		topics, err := admin.ListTopics(ctx, *topic)
+		found := topics[*topic].Partitions
+		for partition := range int32(*partitions) {
+			if len(found[partition].ISR) < replicas || found[partition].Leader < 0 {
+				return errors.Join(err, fmt.Errorf("partition %d is not fully in sync", partition))
+			}
+		}
+		leader = found[0].Leader
+		return nil
+	})
+	var empty []*kgo.Record
+	for partition := range int32(*partitions) {
+		empty = append(empty, &kgo.Record{Partition: partition})
+	}
+	check(client.ProduceSync(ctx, empty...).FirstErr())
+	return result{Leader: leader}
+}
+
+func deleteTopic(ctx context.Context) result {
+	_, err := kadm.NewClient(connect()).DeleteTopic(ctx, *topic)
+	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		check(err)
+	}
+	return result{}
+}
+
+func produce(ctx context.Context) result {
+	client, ring := connect(), newValueRing()
+	// Load the metadata and a producer ID before the clock starts.
+	check(client.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+	meter, start := startMeter(), time.Now()
+	for index := 0; ; index++ {
+		due := waitUntilDue(start, index)
+		if !hasMore(index, due.Sub(start)) {
+			break
+		}
+		client.Produce(ctx, &kgo.Record{Value: ring.at(index)}, func(record *kgo.Record, err error) {
+			check(err)
+			meter.acknowledge(record.Value, due)
+		})
+	}
+	check(client.Flush(ctx))
+	return meter.result()
+}
+
+// waitUntilDue returns a record's scheduled time, which does not move when the broker stalls.
+func waitUntilDue(start time.Time, index int) time.Time {
+	if *rate == 0 {
+		return time.Now()
+	}
+	// Records are due in groups each millisecond, because shorter sleeps waste CPU.
+	due := start.Add(time.Duration(float64(index)*1000 / *rate) * time.Millisecond)
+	time.Sleep(time.Until(due))
+	return due
+}
+
+func transact(ctx context.Context) result {
+	client := connect(kgo.TransactionalID(*topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	commit := func(batch ...*kgo.Record) {
+		check(client.BeginTransaction())
+		for _, record := range batch {
+			client.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+		}
+		check(client.Flush(ctx))
+		check(client.EndTransaction(ctx, kgo.TryCommit))
+	}
+	// The first transaction on a cluster waits for the coordinator's topic to be created.
+	retry(func() error {
+		_, _, err := client.ProducerID(ctx)
+		return err
+	})
+	commit(&kgo.Record{})
+	ring := newValueRing()
+	meter, start := startMeter(), time.Now()
+	for index := 0; hasMore(index, time.Since(start)); index += recordsPerTransaction {
+		began := time.Now()
+		batch := make([]*kgo.Record, recordsPerTransaction)
+		for at := range batch {
+			batch[at] = &kgo.Record{Partition: int32(at % *partitions), Value: ring.at(index + at)}
+		}
+		commit(batch...)
+		for _, record := range batch {
+			meter.acknowledge(record.Value, began)
+		}
+	}
+	return meter.result()
+}
+
+// consume reads to the end offsets instead of to an expected count, so that it sees duplicates.
+// It is timed from the first response.
+func consume(ctx context.Context) result {
+	// A partition may end with a transaction marker, which must advance the position too.
+	options := []kgo.Opt{kgo.ConsumeTopics(*topic), kgo.KeepControlRecords()}
+	if *committed {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	client, meter := connect(options...), sync.OnceValue(startMeter)
+	positions := map[int32]int64{}
+	poll := func(ctx context.Context) {
+		client.PollFetches(ctx).EachPartition(func(fetched kgo.FetchTopicPartition) {
+			if !errors.Is(fetched.Err, context.Canceled) {
+				check(fetched.Err)
+			}
+			for _, record := range fetched.Records {
+				if len(record.Value) > 0 && !record.Attrs.IsControl() {
+					meter().count(record.Value)
+				}
+			}
+			if count := len(fetched.Records); count > 0 {
+				positions[fetched.Partition] = fetched.Records[count-1].Offset + 1
+			}
+		})
+	}
+	if *follow {
+		following, stop := signal.NotifyContext(ctx, os.Interrupt)
+		for following.Err() == nil {
+			poll(following)
+		}
+		stop()
+	}
+	var ends kadm.ListedOffsets
+	retry(func() (err error) {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, *topic)
+		return errors.Join(err, ends.Error())
+	})
+	for partition, end := range ends[*topic] {
+		for positions[partition] < end.Offset {
+			poll(ctx)
+		}
+	}
+	return meter().result()
+}

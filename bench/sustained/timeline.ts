@@ -1,0 +1,90 @@
+/** Samples a cluster once a second, and plots the result. */
+import type { ProcessNode } from '../../test/support/process-cluster.ts';
+import type { BenchContext, BenchOutcome, Presentation } from '../harness/bench.ts';
+import { colors, linePanel } from '../harness/chart.ts';
+import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';
+import { formatFigure, formatFigures } from '../harness/rounds.ts';
+import type { DriverResult } from '../load/driver.ts';
+
+export class Timeline {
+  /** Series of equal length, with the time of each sample in `second`. */
+  readonly samples: Record<string, number[]> = {};
+  readonly #context: BenchContext;
+  readonly #nodes: readonly ProcessNode[];
+  readonly #startedMs = performance.now();
+  #consumeRate = 0;
+  #previousDiskRead = 0;
+  #pending = Promise.resolve();
+
+  constructor(context: BenchContext, nodes: readonly ProcessNode[]) {
+    this.#context = context;
+    this.#nodes = nodes;
+  }
+
+  /** The MB that all nodes have read from the disk so far. */
+  get diskRead(): number {
+    return this.#nodes.reduce((sum, { pid }) => sum + diskReadMegabytes(pid), 0);
+  }
+
+  onConsumerTick({ megabytesPerSecond }: DriverResult): void {
+    this.#consumeRate = megabytesPerSecond;
+  }
+
+  /** Takes a sample in the background. */
+  onProducerTick(tick: DriverResult): void {
+    this.#pending = this.#pending
+      .then(() => this.#sample(tick))
+      .catch((error: unknown) =>
+        this.#context.invalid(`cannot sample the nodes: ${String(error)}`),
+      );
+  }
+
+  /** Returns a series' maximum, once all samples are taken. */
+  async peak(series: string): Promise<number> {
+    await this.#pending;
+    return Math.max(...(this.samples[series] ?? [Number.NaN]));
+  }
+
+  async #sample(tick: DriverResult): Promise<void> {
+    const { diskRead } = this;
+    const sample = {
+      second: (performance.now() - this.#startedMs) / 1000,
+      produce_MB_per_s: tick.megabytesPerSecond,
+      consume_MB_per_s: this.#consumeRate,
+      disk_read_MB_per_s: (diskRead - this.#previousDiskRead) / tick.seconds,
+      p99_ms: tick.p99Ms,
+      rss_MB: Math.max(...this.#nodes.map(({ pid }) => rssAnonMegabytes(pid))),
+      disk_MB: Math.max(
+        ...(await Promise.all(this.#nodes.map(({ data }) => diskMegabytes([data])))),
+      ),
+    };
+    this.#previousDiskRead = diskRead;
+    for (const [series, value] of Object.entries(sample)) (this.samples[series] ??= []).push(value);
+    this.#context.progress(formatFigures(sample));
+  }
+}
+
+export function presentTimeline({ figures, samples }: BenchOutcome): Presentation {
+  const seconds = samples['second'] ?? [];
+  const line = (series: string, label: string, color = colors.blue) => ({
+    label,
+    color,
+    values: samples[series] ?? [],
+  });
+  return {
+    panels: [
+      linePanel('Throughput (MB/s)', seconds, [
+        line('disk_read_MB_per_s', 'backlog, from disk', colors.grey),
+        line('consume_MB_per_s', 'following consumer', colors.orange),
+        line('produce_MB_per_s', 'producer'),
+      ]),
+      linePanel('Write latency (ms)', seconds, [line('p99_ms', 'p99 of each second')]),
+      linePanel('Memory (MB)', seconds, [line('rss_MB', 'largest node')]),
+      linePanel('Disk space (MB)', seconds, [line('disk_MB', 'largest node')]),
+    ],
+    table: [
+      ['Figure', 'Value'],
+      ...Object.entries(figures).map(([key, value]) => [`\`${key}\``, formatFigure(value)]),
+    ],
+  };
+}
