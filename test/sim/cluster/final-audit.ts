@@ -34,6 +34,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
   const { seen } = clients;
   // If any partition is halted, writes to the others may still be in flight.
   const isHalted = cluster.partitions().some(({ state }) => cluster.hasHalted(state));
+  if (!isHalted) await clients.transactions?.auditReplicas();
   for (const { topic, state } of cluster.partitions()) {
     if (cluster.swarm.transactions?.topics.some(({ name }) => name === topic.name)) continue;
     if (topic.isInternal || topic.name === guardedTopic) continue;

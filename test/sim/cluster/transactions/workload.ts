@@ -73,8 +73,14 @@ export class TransactionWorkload {
     await this.#expect('S28', 'every committed record is read', () =>
       this.#readers.every((reader) => reader.isCaughtUp),
     );
-    await cluster.world.time.complete(checker.auditReplicas(), settleMs);
-    cluster.world.reach('transactions audited');
+  }
+
+  /** Reads every replica in full, so injected corruption must have been repaired first. */
+  async auditReplicas(): Promise<void> {
+    if (this.#checker === undefined) return;
+    const { world } = this.#stage.cluster;
+    await world.time.complete(this.#checker.auditReplicas(), settleMs);
+    world.reach('transactions audited');
   }
 
   async #produce(): Promise<void> {
