@@ -147,7 +147,7 @@ describe('client argument validation', () => {
       ],
       [
         rejection(producer.send(record, untyped({ expectedOffset: 9n }))),
-        /^send: .*"expectedOffset"; expected one of acks, signal$/,
+        /^send: .*"expectedOffset"; expected one of acks, guard, signal$/,
       ],
       [
         rejection(producer.sendBatch([record], untyped({ expectOffset: 9n }))),

@@ -59,7 +59,12 @@ import {
   MemberStream,
   subscriberOf,
 } from './member-stream.ts';
-import { resolveTopicId, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
+import {
+  checkPartitionTotal,
+  resolveTopicId,
+  type TopicPartitions,
+  toPartitionKeys,
+} from './topic-partitions.ts';
 
 export interface GroupApiOptions {
   readonly admission: Admission;
@@ -203,6 +208,7 @@ export class GroupApi {
   ): Promise<GroupOffset[]> {
     const { group } = request;
     this.#authorize(context, 'describe', group);
+    checkPartitionTotal(request.partitions ?? []);
     // An unknown name would be reported as having no offsets, which resets the consumer.
     if (
       request.partitions?.some(

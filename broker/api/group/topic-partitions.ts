@@ -28,17 +28,21 @@ export function resolveTopicId(
   return topicId === noTopicId ? topicNamed(image, topic)?.topicId : topicId;
 }
 
-/** Removes duplicates: one request byte lists a partition, but its result can take kilobytes. */
-export function toPartitionKeys(
-  image: MetadataImage,
-  topics: readonly TopicPartitions[],
-): Set<PartitionKey> {
-  // The decoder limits each list, but not their total.
+/** Throws if a request lists too many partitions. The decoder limits each list, but not their total. */
+export function checkPartitionTotal(topics: readonly TopicPartitions[]): void {
   const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
   if (count > limits.maxReadPartitions) {
     const message = `the request lists ${count} partitions; expected at most ${limits.maxReadPartitions}`;
     throw new HighwaterError('INVALID_REQUEST', message);
   }
+}
+
+/** Removes duplicates: one request byte lists a partition, but its result can take kilobytes. */
+export function toPartitionKeys(
+  image: MetadataImage,
+  topics: readonly TopicPartitions[],
+): Set<PartitionKey> {
+  checkPartitionTotal(topics);
   const keys = new Set<PartitionKey>();
   for (const topic of topics) {
     const topicId = resolveTopicId(image, topic);
