@@ -10,6 +10,8 @@ const alone = [
 /** `npm run test:searches`: the longest CPU-bound tests, which `npm test` excludes. */
 const searches = [
   'test/broker/coordinator/group/group-shard.test.ts',
+  'test/broker/listeners/kafka/connection.test.ts',
+  'test/broker/security/permissions/permissions.test.ts',
   'test/broker/storage/segment/segment-swap-crashes.test.ts',
   'test/broker/storage/core/producer-state-scale.test.ts',
   'test/broker/storage/flush/background-flusher.test.ts',

@@ -43,7 +43,8 @@ describe('internal topics', () => {
   });
 
   it('rejects a produce to __groups', async () => {
-    rpc = apiFixture({ partitions: singlePartition({} as never, { name: groupsTopic }) });
+    const topic = { name: groupsTopic, topicId: 'groups-id' as TopicId };
+    rpc = apiFixture({ partitions: singlePartition({} as never, topic) });
     const channel = await rpc.start();
     const records = [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }];
     const target = { topicId: '' as TopicId, topic: groupsTopic, partition: partitionNumber(0) };

@@ -52,6 +52,7 @@ async function busyMember(sessionTimeoutMs = 2_000) {
     write: (count: number) => {
       const records = Array.from({ length: count }, (_, at) => ({
         topic: 'orders',
+        partition: 0,
         key: `key ${Math.floor(at / 4)}`,
         value: 'v',
       }));
