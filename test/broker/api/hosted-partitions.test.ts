@@ -43,7 +43,7 @@ describe('internal topics', () => {
   });
 
   it('rejects a produce to __groups', async () => {
-    const topic = { name: groupsTopic, topicId: 'groups-id' as TopicId };
+    const topic = { name: groupsTopic, topicId: noTopicId };
     rpc = apiFixture({ partitions: singlePartition({} as never, topic) });
     const channel = await rpc.start();
     const records = [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }];
