@@ -1,6 +1,6 @@
 /** Sends the client API's requests to whichever controller is active, over the peer link. */
 
-import { ReportHangingTransactionRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { ReportHangingTransactionRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { type ControlMethod, controlMethods } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';

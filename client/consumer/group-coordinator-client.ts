@@ -3,7 +3,7 @@ import {
   groupService,
   type OffsetCommit,
 } from '../../proto/generated/highwater/v1/group.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CoordinatorClient } from '../connection/coordinator-client.ts';

@@ -2,15 +2,15 @@
  * The RPCs that a controller serves to other nodes. Every controller accepts heartbeats and
  * election reports. Only the active controller accepts changes.
  */
-import {
-  type AllocateProducerIdsRequest,
-  type AlterPartitionsRequest,
-  type HeartbeatRequest,
-  type HeartbeatResponse,
-  type PromiseAnswersRequest,
-  type ReadEventsRequest,
-  type ReadEventsResponse,
-  type RegisterBrokerRequest,
+import type {
+  AllocateProducerIdsRequest,
+  AlterPartitionsRequest,
+  HeartbeatRequest,
+  HeartbeatResponse,
+  PromiseAnswersRequest,
+  ReadEventsRequest,
+  ReadEventsResponse,
+  RegisterBrokerRequest,
   ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import {

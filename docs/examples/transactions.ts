@@ -31,7 +31,7 @@ await producer.sendBatch(transfer, { atomic: true });
 const consumer = hw.consumer({ group: 'receipts', topics: ['debits'], from: 'earliest' });
 const running = consumer.transform(
   (debit, tx) => {
-    void tx.send({ topic: 'receipts', value: `${debit.key} paid ${debit.text()}` });
+    void tx.send({ topic: 'receipts', value: `${String(debit.key)} paid ${debit.text()}` });
   },
   { producer: hw.producer({ transactionalId: 'receipts-1', transactionTimeoutMs: 10_000 }) },
 );

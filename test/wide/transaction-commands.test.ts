@@ -36,7 +36,7 @@ describe('highwater transaction', () => {
         .toMatch(/done +committed.*stuck +open/s);
       expect(JSON.parse(await transaction('list', '--unfinished', '--json'))).toMatchObject({
         transactionalId: 'stuck',
-        since: expect.any(String),
+        since: expect.any(String) as unknown,
       });
       expect(await transaction('describe', 'stuck')).toContain('ledger/0');
       expect(await transaction('abort', 'stuck')).toContain('Aborted the transaction of "stuck"');
@@ -50,7 +50,7 @@ describe('highwater transaction', () => {
   ])('%s %s fails with %s', async (command, id, code) => {
     await expect(transaction(command, id)).rejects.toMatchObject({
       code: 1,
-      stderr: expect.stringContaining(code),
+      stderr: expect.stringContaining(code) as unknown,
     });
   });
 });

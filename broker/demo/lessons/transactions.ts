@@ -168,7 +168,10 @@ class Ledger {
     const processor = fork(program, [this.#topic, haltAt, ...this.#cluster.processes.brokers], {
       execArgv: [],
     });
-    this.#stage.onClose(async () => void processor.kill('SIGKILL'));
+    this.#stage.onClose(() => {
+      processor.kill('SIGKILL');
+      return Promise.resolve();
+    });
     return processor;
   }
 }

@@ -10,12 +10,12 @@ import { Problem } from './layout.tsx';
 const redirectAfterMs = 10_000;
 
 export function SignIn() {
-const rejected = savedCredentials();
-const { feed } = store;
-const signIn = (form: HTMLFormElement): void => {
-const { user = '', password = '', token = '' } = formValues(form);
-if (token === '') savePassword(user, password);
-else saveToken(token);
+  const rejected = savedCredentials();
+  const { feed } = store;
+  const signIn = (form: HTMLFormElement): void => {
+    const { user = '', password = '', token = '' } = formValues(form);
+    if (token === '') savePassword(user, password);
+    else saveToken(token);
     location.reload();
   };
   return (
@@ -27,13 +27,13 @@ else saveToken(token);
       }}
     >
       <h1>Sign in</h1>
-<Field label="User">
-<input name="user" autocomplete="username" />
-</Field>
-<Field label="Password">
-<input name="password" type="password" autocomplete="current-password" />
-</Field>
-<Field label="Token" hint="Alternatively, one from your OIDC provider or the tokens file.">
+      <Field label="User">
+        <input name="user" autocomplete="username" />
+      </Field>
+      <Field label="Password">
+        <input name="password" type="password" autocomplete="current-password" />
+      </Field>
+      <Field label="Token" hint="Alternatively, one from your OIDC provider or the tokens file.">
         {/* Other characters make `fetch` fail locally, so this form would never reappear. */}
         <input
           name="token"
@@ -43,7 +43,11 @@ else saveToken(token);
           title="A token consists of printable ASCII characters."
         />
       </Field>
-{rejected && <Problem text={`The ${rejected} was rejected.${feed.kind === 'lost' ? ` Reason: ${feed.reason}.` : ''}`} />}
+      {rejected && (
+        <Problem
+          text={`The ${rejected} was rejected.${feed.kind === 'lost' ? ` Reason: ${feed.reason}.` : ''}`}
+        />
+      )}
       <button type="submit" class="primary">
         Sign in
       </button>

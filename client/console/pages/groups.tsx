@@ -23,7 +23,7 @@ const maxLagSamples = 900;
 
 const groupColumns: readonly Column<GroupView>[] = [
   { title: 'Name', cell: ({ group }) => <a href={href('groups', group)}>{group}</a> },
-{ title: 'Type', cell: typeOf },
+  { title: 'Type', cell: typeOf },
   { title: 'State', cell: statePill },
   { title: 'Topics', cell: (group) => abbreviate(topicsOf(group)) },
   numberColumn('Members', ({ members }) => members.length),
@@ -113,7 +113,13 @@ export function GroupPage({ group }: { readonly group: string }) {
     <Page
       title={group}
       parent={['Groups', '#/groups']}
-status={data && <>{statePill(data)} <Pill tone="plain">{typeOf(data)}</Pill></>}
+      status={
+        data && (
+          <>
+            {statePill(data)} <Pill tone="plain">{typeOf(data)}</Pill>
+          </>
+        )
+      }
       actions={
         data && (
           <>
@@ -231,7 +237,7 @@ function statePill({ state }: GroupView) {
 }
 
 function typeOf({ type, protocolType }: GroupView): string {
-return type === 'classic' ? `classic ${protocolType}` : type;
+  return type === 'classic' ? `classic ${protocolType}` : type;
 }
 
 function topicsOf({ partitions }: GroupView): string[] {

@@ -1,5 +1,10 @@
 /** Locks: their holders and queues, and forced release. */
-import type { LockClaimView, LockRow, LocksResponse, LockView } from '../../../proto/console/messages.ts';
+import type {
+  LockClaimView,
+  LockRow,
+  LocksResponse,
+  LockView,
+} from '../../../proto/console/messages.ts';
 import { post, withQuery } from '../api.ts';
 import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
 import { Action, Filter } from '../components/forms.tsx';
@@ -31,13 +36,28 @@ export function LocksPage() {
   const resource = useResource<LocksResponse>(withQuery('/api/locks', { filter }));
   return (
     <Page title="Locks">
-      <Panel title={resource.data ? plural(resource.data.count, 'lock') : 'Locks'} actions={<Filter label="Filter locks" />}>
+      <Panel
+        title={resource.data ? plural(resource.data.count, 'lock') : 'Locks'}
+        actions={<Filter label="Filter locks" />}
+      >
         <Loaded resource={resource}>
           {({ count, locks }) => (
             <>
-              <DataTable columns={lockColumns} rows={locks} rowKey={({ name }) => name}
-                empty={filter === '' ? 'No locks are held. Try: highwater lock run demo -- sleep 60' : 'No locks match.'} />
-              {count > locks.length && <p class="pager muted">Showing the first {locks.length}. Use the filter to find others.</p>}
+              <DataTable
+                columns={lockColumns}
+                rows={locks}
+                rowKey={({ name }) => name}
+                empty={
+                  filter === ''
+                    ? 'No locks are held. Try: highwater lock run demo -- sleep 60'
+                    : 'No locks match.'
+                }
+              />
+              {count > locks.length && (
+                <p class="pager muted">
+                  Showing the first {locks.length}. Use the filter to find others.
+                </p>
+              )}
             </>
           )}
         </Loaded>
@@ -50,27 +70,45 @@ export function LockPage({ name }: { readonly name: string }) {
   const resource = useResource<LockView>(withQuery('/api/lock', { name }));
   const { data, reload } = resource;
   const token = data?.holder?.token ?? '';
-const submit = async () => {
-await post('/api/actions/release-lock', { name, token });
-reload();
-return `Released lock ${name}.`;
-};
+  const submit = async () => {
+    await post('/api/actions/release-lock', { name, token });
+    reload();
+    return `Released lock ${name}.`;
+  };
   // Keyed by token, so that the dialog closes if the holder changes while it is open.
   const release = token && (
     <Action key={token} label="Release lock" kind="danger" confirm="Release" submit={submit}>
-      <p>The next waiter gets the lock at once. The holder finds out only at its next renewal, so the two may overlap unless their writes are guarded.</p>
+      <p>
+        The next waiter gets the lock at once. The holder finds out only at its next renewal, so the
+        two may overlap unless their writes are guarded.
+      </p>
     </Action>
   );
   return (
-    <Page title={name} parent={['Locks', '#/locks']} status={data && <Pill tone={token ? 'good' : 'plain'}>{token ? 'held' : 'free'}</Pill>} actions={release}>
+    <Page
+      title={name}
+      parent={['Locks', '#/locks']}
+      status={data && <Pill tone={token ? 'good' : 'plain'}>{token ? 'held' : 'free'}</Pill>}
+      actions={release}
+    >
       <Loaded resource={resource}>
         {({ holder, waiters }) => (
           <>
             <Panel title={token ? `Holder of token ${token}` : 'Holder'}>
-              <DataTable columns={claimColumns} rows={holder ? [holder] : []} rowKey={() => 'holder'} empty="Nobody holds this lock." />
+              <DataTable
+                columns={claimColumns}
+                rows={holder ? [holder] : []}
+                rowKey={() => 'holder'}
+                empty="Nobody holds this lock."
+              />
             </Panel>
             <Panel title="Waiters, next first">
-              <DataTable columns={claimColumns} rows={waiters} rowKey={(waiter) => String(waiters.indexOf(waiter))} empty="Nobody is waiting." />
+              <DataTable
+                columns={claimColumns}
+                rows={waiters}
+                rowKey={(waiter) => String(waiters.indexOf(waiter))}
+                empty="Nobody is waiting."
+              />
             </Panel>
           </>
         )}

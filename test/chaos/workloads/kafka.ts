@@ -42,7 +42,7 @@ export async function startKafkaWorkload({
   });
   child.stdin.on('error', (error) => violations.push(String(error)));
   createInterface(child.stdout).on('line', (line) => {
-    const event: KafkaEvent = JSON.parse(line);
+    const event = JSON.parse(line) as KafkaEvent;
     events.push(event);
     if (event.kind === 'acknowledged') progress.mark('producer');
     if (event.kind === 'committed') progress.mark(`group ${event.group}`);

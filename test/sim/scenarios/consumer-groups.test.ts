@@ -6,7 +6,6 @@ import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { startCluster } from './setup.ts';
 
 describe('Consumer.close timeout', () => {
@@ -127,7 +126,7 @@ describe('a member paused for longer than the connection keepalive', () => {
     await run(client.admin.createTopic({ name: 't', partitions: 1 }));
     await run(client.producer().send({ topic: 't', value: 'a' }));
     const runtime = cluster.clientRuntime('m');
-    const clock = runtime.clock as VirtualClock;
+    const { clock } = runtime;
     const own = await run(openClient(runtime, { brokers: cluster.addresses }));
     const options = {
       group: 'g',

@@ -5,7 +5,6 @@ import type { SendBatchOptions } from '../../../client/producer/producer-record.
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
-import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { createCluster, startCluster } from './setup.ts';
 
@@ -58,7 +57,7 @@ describe('producer retries', () => {
     const log = () => run(read());
     const jumpWalls = (ms: number) => {
       for (const node of cluster.nodes) node.jumpWall(ms);
-      (runtime.clock as VirtualClock).jumpWall(ms);
+      runtime.clock.jumpWall(ms);
     };
     return {
       time,

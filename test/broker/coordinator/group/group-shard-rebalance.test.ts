@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { totalLength } from '../../../../proto/model/buffer-retention.ts';
 import { after, state } from '../../../proto/metadata/metadata-builders.ts';

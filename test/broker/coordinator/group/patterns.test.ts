@@ -50,7 +50,10 @@ describe('PatternMatcher', () => {
     const matcher = new PatternMatcher(new VirtualTime().clock, () => current);
     const namesIn = (image: MetadataImage) => {
       current = image;
-      return Array.from(matcher.match('shop.*') ?? [], (id) => image.topics.get(id)?.name).sort();
+      return Array.from(
+        matcher.match('shop.*') ?? [],
+        (id) => image.topics.get(id)?.name ?? '',
+      ).sort();
     };
     const read: string[] = [];
     const first = withTopic(withTopic(clusterOf(1), 1, 'other', read), 2, 'shop-a');

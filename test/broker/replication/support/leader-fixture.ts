@@ -24,7 +24,6 @@ export async function startLeader(
   limits: Partial<LogLimits> = {},
 ) {
   const { world, driver, proposals } = await startReplica(1, endpoint, limits);
-  const { clock } = world;
   const facts = metadata({ isr: nodes(1, 3) }, settings);
   const replicas = facts.replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 2 }));
   driver.step({ kind: 'metadata', metadata: { ...facts, replicas } });

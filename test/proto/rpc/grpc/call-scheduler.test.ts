@@ -4,7 +4,6 @@ import { constants } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createCallScheduler } from '../../../../proto/rpc/grpc/call-scheduler.ts';
 import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
-import type { ServerHttp2Stream } from '../../../../proto/rpc/grpc/shims/server-internals.ts';
 import { liveBufferBytes } from '../../../support/live-heap.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
@@ -88,7 +87,7 @@ describe('gRPC call scheduler', () => {
     const clock = { ...realClock, now: () => nowMs, soon: (run: () => void) => void due.push(run) };
     const schedulerFor = createCallScheduler(clock, () => false);
     const connection = () => {
-      const schedule = schedulerFor({ session: {} } as ServerHttp2Stream);
+      const schedule = schedulerFor({ session: {} });
       /** Schedules work of the given cost and reports how long it was queued. */
       return (costMs: number, then: (waitedMs: number) => void = () => {}): void => {
         const queuedAtMs = nowMs;
