@@ -3,8 +3,9 @@
  * `same_client` are Kafka and Highwater under franz-go, and `own_client` is Highwater under its own.
  */
 import type { Bench, BenchContext, Goal, Parity } from '../harness/bench.ts';
+import type { Figures } from '../harness/figures.ts';
 import { waitForQuietMachine } from '../harness/page-cache.ts';
-import { type Figures, Rounds } from '../harness/rounds.ts';
+import { Rounds } from '../harness/rounds.ts';
 import { driverNote, driverValueBytes } from '../load/driver.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 import { driverProgram, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';

@@ -1,7 +1,7 @@
 /** Turns the figures of `compare` into the chart and table of the performance page. */
 import type { BenchOutcome, Presentation } from '../harness/bench.ts';
 import { barPanel, colors } from '../harness/chart.ts';
-import { formatFigure } from '../harness/rounds.ts';
+import { formatFigure } from '../harness/figures.ts';
 
 const systems = [
   { name: 'same_client', label: 'Highwater, franz-go', color: colors.blue },

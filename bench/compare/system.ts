@@ -1,7 +1,7 @@
 /** The rounds of `compare`, which the driver runs in the same way against every system. */
 import { until } from '../../broker/testing/cluster-view.ts';
+import type { Figures } from '../harness/figures.ts';
 import { diskMegabytes } from '../harness/machine.ts';
-import type { Figures } from '../harness/rounds.ts';
 import { type DriverResult, type DriverTopic, drive, driverValueBytes } from '../load/driver.ts';
 import { measureWriteAndRead } from '../load/load-cluster.ts';
 import { checkTally } from '../load/values.ts';

@@ -1,7 +1,8 @@
 /** Compares the throughput of one consumer with that of one producer, using the public client. */
 import type { Bench, BenchOutcome } from '../harness/bench.ts';
+import type { Figures } from '../harness/figures.ts';
 import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
-import { type Figures, Rounds } from '../harness/rounds.ts';
+import { Rounds } from '../harness/rounds.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 
 const valueBytes = 1024;

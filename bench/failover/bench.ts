@@ -15,7 +15,7 @@ import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster, type ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { percentile } from '../harness/rounds.ts';
+import { percentile } from '../harness/figures.ts';
 
 export const failoverBench: Bench = {
   name: 'failover',

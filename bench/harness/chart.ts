@@ -1,5 +1,5 @@
 /** Draws a column of bar and line charts as one SVG image. Every axis starts at zero. */
-import { formatFigure } from './rounds.ts';
+import { formatFigure } from './figures.ts';
 
 /** These stay distinct for colour-blind readers. */
 export const colors = { blue: '#0072b2', lightBlue: '#56b4e9', orange: '#e69f00', grey: '#8c959f' };

@@ -5,7 +5,7 @@ import { mkdir, open, readdir, rm, stat, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
-import { median } from './rounds.ts';
+import { median } from './figures.ts';
 
 export interface MachineFacts {
   readonly cpu: string;

@@ -4,8 +4,8 @@ import { type Client, connect, type Lock } from '../../client/index.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
+import { median, percentile } from '../harness/figures.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
-import { median, percentile } from '../harness/rounds.ts';
 
 const heldCount = 10_000;
 

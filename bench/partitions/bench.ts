@@ -3,9 +3,10 @@
 import { connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
+import type { Figures } from '../harness/figures.ts';
 import { cpuSecondsOf, rssAnonMegabytes } from '../harness/machine.ts';
 import { HeldMemory, pageCacheNote } from '../harness/page-cache.ts';
-import { type Contenders, type Figures, Rounds } from '../harness/rounds.ts';
+import { type Contenders, Rounds } from '../harness/rounds.ts';
 import {
   createReplicatedTopic,
   LoadCluster,

@@ -1,10 +1,10 @@
 /** Compares the public producer's throughput with the bare pipeline's. */
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
+import type { Figures } from '../harness/figures.ts';
 import { maxRoundBytes, pageCacheNote } from '../harness/page-cache.ts';
-import { type Figures, Rounds } from '../harness/rounds.ts';
+import { Rounds } from '../harness/rounds.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
-import type { BarePipeline } from '../pipeline/bare-pipeline.ts';
-import { withBarePipeline } from '../pipeline/bare-pipeline.ts';
+import { type BarePipeline, withBarePipeline } from '../pipeline/bare-pipeline.ts';
 
 const batchBytes = 512 * 1024;
 const inFlightBytes = 16 * 1024 * 1024;

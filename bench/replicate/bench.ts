@@ -7,6 +7,7 @@ import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
+import type { Figures } from '../harness/figures.ts';
 import { rssAnonMegabytes } from '../harness/machine.ts';
 import {
   maxRoundBytes,
@@ -14,7 +15,7 @@ import {
   waitForDeletion,
   warmMemory,
 } from '../harness/page-cache.ts';
-import { type Contenders, type Figures, Rounds } from '../harness/rounds.ts';
+import { type Contenders, Rounds } from '../harness/rounds.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import { createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
 import {

@@ -2,8 +2,8 @@
 import type { ProcessNode } from '../../test/support/process-cluster.ts';
 import type { BenchContext, BenchOutcome, Presentation } from '../harness/bench.ts';
 import { colors, linePanel } from '../harness/chart.ts';
+import { formatFigure, formatFigures } from '../harness/figures.ts';
 import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';
-import { formatFigure, formatFigures } from '../harness/rounds.ts';
 import type { DriverResult } from '../load/driver.ts';
 
 export class Timeline {

@@ -16,7 +16,7 @@ import {
 } from '../../proto/records/compression-id.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { Bench } from '../harness/bench.ts';
-import { median } from '../harness/rounds.ts';
+import { median } from '../harness/figures.ts';
 
 const recordsPerBatch = 500;
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Producer, ProducerRecord } from '../../client/index.ts';
 import type { ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext } from '../harness/bench.ts';
-import { median } from '../harness/rounds.ts';
+import { median } from '../harness/figures.ts';
 import { createReplicatedTopic, LoadCluster } from '../load/load-cluster.ts';
 import type { LoadTopic } from '../load/requests.ts';
 import { type Tally, ValueRing } from '../load/values.ts';

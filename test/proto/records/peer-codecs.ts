@@ -70,10 +70,3 @@ export function loadKafkajs(): KafkajsCodec {
     Decoder: load(`${base}/decoder`) as KafkajsCodec['Decoder'],
   };
 }
-
-/** The installed version of a peer. */
-export function peerVersion(name: string): string {
-  const entry = load.resolve(name);
-  const root = entry.slice(0, entry.lastIndexOf(`node_modules/${name}`) + 13 + name.length);
-  return (load(`${root}/package.json`) as { readonly version: string }).version;
-}
