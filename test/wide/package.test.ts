@@ -128,6 +128,7 @@ describe('the installed package', () => {
         allowImportingTsExtensions: true,
         types: ['node'],
         typeRoots: [join(root, 'node_modules/@types')],
+        paths: { kafkajs: [join(root, 'node_modules/kafkajs/types/index.d.ts')] },
       };
       const config = { compilerOptions, include: ['examples'] };
       writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
