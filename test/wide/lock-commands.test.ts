@@ -33,7 +33,8 @@ function lock(...args: string[]) {
 
 const stubborn = ['--', 'sh', '-c', 'trap "" TERM; sleep 200 & echo started; wait'];
 
-describe('highwater lock', () => {
+// The timeout is shorter than the commands' sleep, so that one which is left running fails its test.
+describe('highwater lock', { timeout: 60_000 }, () => {
   it('run passes the token and the exit code on, and releases the lock', async () => {
     const { code, text } = await lock(
       'run',

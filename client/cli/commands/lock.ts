@@ -1,7 +1,8 @@
 /** `highwater lock list|describe|release|run`. */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, hostname } from 'node:os';
+import type { Writable } from 'node:stream';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import type { Lock } from '../../lock/lock.ts';
@@ -176,13 +177,7 @@ async function runWhileHeld(
   };
   // Ctrl-Z would suspend the renewals but not the command, which is in another process group.
   using _suspension = refuseSuspension(context);
-  const child = spawn(program, args, { env, stdio: 'inherit', detached: true });
-  await once(child, 'spawn').catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-    throw new UsageError(
-      `command ${JSON.stringify(program)} not found; for shell syntax, use -- sh -c 'COMMAND'`,
-    );
-  });
+  const { child, proceed } = await spawnPaused(program, args, env);
   // A shell relays signals to the group, and kills it when its input ends. That also happens if
   // this process is killed, so the command cannot outlive the renewals.
   const script = 'while read name; do kill -s "$name" -- "-$0"; done; kill -s KILL -- "-$0"';
@@ -191,6 +186,7 @@ async function runWhileHeld(
     detached: true,
   });
   watchdog.on('error', () => child.kill('SIGKILL')).stdin.on('error', () => child.kill('SIGKILL'));
+  watchdog.once('spawn', proceed);
   const watchdogClosed = new Promise((resolve) => watchdog.once('close', resolve));
   let killTimer: Timer | undefined;
   const terminate = (): void => void watchdog.stdin.write('TERM\n');
@@ -208,6 +204,30 @@ async function runWhileHeld(
   await watchdogClosed;
   if (!lock.isHeld) lock.signal.throwIfAborted();
   return child.exitCode ?? 128 + constants.signals[child.signalCode ?? 'SIGKILL'];
+}
+
+/**
+ * Creates a process group that runs the command once `proceed` is called, or exits if this process
+ * dies first. The command therefore never runs without its watchdog.
+ */
+async function spawnPaused(
+  program: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<{ child: ChildProcess; proceed: () => void }> {
+  if (spawnSync('/bin/sh', ['-c', 'command -v -- "$0"', program], { env }).status)
+    throw new UsageError(
+      `command ${JSON.stringify(program)} not found; for shell syntax, use -- sh -c 'COMMAND'`,
+    );
+  const child = spawn('/bin/sh', ['-c', 'read _ <&3 && exec "$0" "$@" 3<&-', program, ...args], {
+    env,
+    stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+    detached: true,
+  });
+  await once(child, 'spawn');
+  const gate = child.stdio[3] as Writable;
+  gate.on('error', () => child.kill('SIGKILL'));
+  return { child, proceed: () => void gate.write('\n') };
 }
 
 function refuseSuspension({ output }: CommandContext): Disposable {
