@@ -3,7 +3,7 @@
  * or grpcio is unavailable.
  */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,8 +28,8 @@ it('a Python grpcio client creates a topic, produces plain records and fetches t
   }
   const out = join(folder, 'contracts');
   mkdirSync(out);
-  const protoFiles = ['admin', 'common', 'fetch', 'metadata', 'produce'].map(
-    (name) => `highwater/v1/${name}.proto`,
+  const protoFiles = readdirSync(join(schema, 'highwater/v1')).map(
+    (name) => `highwater/v1/${name}`,
   );
   const outputs = [`--python_out=${out}`, `--grpc_python_out=${out}`];
   const compiled = await run([
