@@ -10,5 +10,6 @@ test('fuzzed API requests reach nearly every method and cause no internal error,
     expect({ seed, violations: report.violations }).toEqual({ seed, violations: [] });
     for (const path of report.succeeded) succeeded.add(path);
   }
-  expect(succeeded.size).toBeGreaterThanOrEqual(publicMethods.length - 2);
+  const missed = publicMethods.map(({ path }) => path).filter((path) => !succeeded.has(path));
+  expect(missed.length, `never succeeded: ${missed.join(', ')}`).toBeLessThanOrEqual(2);
 });

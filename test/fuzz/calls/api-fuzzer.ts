@@ -14,7 +14,13 @@ import { formatError } from '../../sim/world.ts';
 import { type PublicMethod, publicMethods } from '../../support/public-methods.ts';
 import { type FuzzRandom, oneOf, seededRandom, several } from '../random.ts';
 import { requestTypeOf, sampleMessage } from '../targets/sample-messages.ts';
-import { groupNames, plausibleValues, randomProduceRequest, topicNames } from './requests.ts';
+import {
+  type Claims,
+  groupNames,
+  plausibleValues,
+  randomProduceRequest,
+  topicNames,
+} from './requests.ts';
 
 export interface ApiFuzzReport {
   /** Paths of the methods that returned at least one response. */
@@ -40,9 +46,10 @@ export async function fuzzApi(seed: number): Promise<ApiFuzzReport> {
   const report = { succeeded: new Set<string>(), violations: [] as string[] };
   try {
     await run(prepare(client));
-    await run(client.close());
+    const claims = await run(claim(client));
     const all = Array.from({ length: callers }, (_, at) => seededRandom(seed * callers + at));
-    await run(Promise.all(all.map((random) => runCaller(cluster, random, report))));
+    await run(Promise.all(all.map((random) => runCaller(cluster, claims, random, report))));
+    await run(client.close());
     await world.time.advance(oneOf(seededRandom(seed), idleTimesMs));
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) node.start();
@@ -67,10 +74,23 @@ async function prepare(client: Client): Promise<void> {
   const producer = client.producer();
   for (const value of ['a', 'b', 'c']) await producer.send({ topic: 'kept', value });
   await producer.close();
+  for (const group of groupNames)
+    await client.groups.reset(group, { topic: 'one', to: 'earliest' });
+}
+
+async function claim(client: Client): Promise<Claims> {
+  const transactionalId = 'teller';
+  const records = topicNames.map((topic) => ({ topic, key: 'k', value: 'v' }));
+  await client.producer({ transactionalId }).transaction((tx) => tx.sendBatch(records));
+  return {
+    lock: await client.lock('one'),
+    transaction: await client.transactions.describe(transactionalId),
+  };
 }
 
 async function runCaller(
   cluster: SimCluster,
+  claims: Claims,
   random: FuzzRandom,
   report: { readonly succeeded: Set<string>; readonly violations: string[] },
 ): Promise<void> {
@@ -80,7 +100,7 @@ async function runCaller(
     if (random.below(200) === 0) await restartRandomNode(cluster, random);
     const isWrite = random.below(2) === 0;
     const { kind, path } = oneOf(random, isWrite ? writes : publicMethods);
-    const override = plausibleValues(cluster.image, random);
+    const override = plausibleValues(cluster.image, claims, random);
     const count = kind === 'unary' ? 1 : 1 + random.below(5);
     const messages = several(count, () =>
       isWrite

@@ -4,7 +4,9 @@
  */
 
 import type protobuf from 'protobufjs';
+import type { LockGuard, TransactionInfo } from '../../../client/index.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { leaderRateSetting } from '../../../proto/model/broker-settings.ts';
 import type { SettingType } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
@@ -23,8 +25,18 @@ export const groupNames = ['red', 'green'];
 const settable = topicSettings.filter(({ name }) => name !== 'flush' && name !== 'guard.lock');
 const members = ['anna', 'bert'];
 
+/** A held lock and a transactional producer, whose numbers a random request would never guess. */
+export interface Claims {
+  readonly lock: LockGuard;
+  readonly transaction: TransactionInfo;
+}
+
 /** Chooses plausible field values. One field in twelve gets a random boundary value instead. */
-export function plausibleValues(image: MetadataImage, random: FuzzRandom): FieldOverride {
+export function plausibleValues(
+  image: MetadataImage,
+  claims: Claims,
+  random: FuzzRandom,
+): FieldOverride {
   const topic = random.below(8) === 0 ? '__groups' : oneOf(random, topicNames);
   const topicId = [...image.topics.values()].find(({ name }) => name === topic)?.topicId ?? null;
   const node = () => 1 + random.below(4);
@@ -41,7 +53,10 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Field
     assignor: () => null,
     claim_id: () => oneOf(random, members),
     ttl_ms: () => oneOf(random, [0, 1_000, 10_000]),
-    guard: () => maybe({ name: topic, token: random.below(4) }),
+    guard: () => maybe(undefined),
+    transaction: () => maybe(undefined),
+    transactional_id: () => claims.transaction.transactionalId,
+    principal: () => `User:${oneOf(random, members)}`,
     session_timeout_ms: () => oneOf(random, [0, 1_000, 10_000]),
     address: () => `host-${node()}:9093`,
     node_id: node,
@@ -56,6 +71,7 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Field
       ),
     ),
   };
+  const byMessage = messageValues(claims, random);
   return (field) => {
     // Thousands of partitions would be valid but slow.
     if (field.name === 'partitions' && isNumber(field) && !field.repeated)
@@ -65,13 +81,41 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Field
     if (random.below(12) === 0) return undefined;
     if (field.name === 'request_id' && !isNumber(field)) return requestId(random);
     const isList = field.name !== 'replicas' || field.repeated;
-    const named = isList ? byName[field.name] : undefined;
+    const named =
+      byMessage[`${field.parent?.name}.${field.name}`] ?? (isList ? byName[field.name] : undefined);
     if (named !== undefined) return named();
     if (field.type === 'int64') return oneOf(random, [null, 0, 2 ** 53 - 1, -1, -2, -(2 ** 53)]);
     if (!isNumber(field)) return undefined;
     if (field.repeated) return several(random.below(3), () => random.below(3));
     if (field.name.endsWith('_ms')) return oneOf(random, [0, 1, 500]);
     return field.options?.['proto3_optional'] === true ? maybe(random.below(4)) : random.below(4);
+  };
+}
+
+/** Values for fields whose name means something else in other messages. */
+function messageValues(
+  { lock, transaction }: Claims,
+  random: FuzzRandom,
+): Readonly<Record<string, () => unknown>> {
+  const key = Buffer.alloc(32, 1);
+  const credential = {
+    mechanism: 'SCRAM-SHA-256',
+    iterations: 4_096,
+    salt: key,
+    stored_key: key,
+    server_key: key,
+  };
+  return {
+    'AlterBrokerRequest.set': () => ({ [leaderRateSetting]: '1000000' }),
+    'AlterUserRequest.set': () => oneOf(random, [null, [credential]]),
+    'AlterUserRequest.remove': () => oneOf(random, [null, [credential.mechanism]]),
+    'EndTransactionRequest.transaction': () => undefined,
+    'FencePartitionRequest.guard': () => undefined,
+    'InitTransactionsRequest.timeout_ms': () => oneOf(random, [1_000, 10_000]),
+    'LockGuard.name': () => lock.name,
+    'LockGuard.token': () => String(lock.token),
+    'TransactionRef.producer_id': () => transaction.producerId,
+    'TransactionRef.producer_epoch': () => transaction.producerEpoch,
   };
 }
 
