@@ -5,8 +5,7 @@
 
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { ShardWriter } from '../runtime/shard-writer.ts';
-import { type CommitCallback } from '../runtime/shard-writer.ts';
+import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
 import {
   addedBytes,
   type ClassicJoin,
@@ -80,12 +79,20 @@ interface Waiter {
 /** One phase of a rebalance. It has at most one waiting request per member. */
 interface Barrier {
   readonly phase: ClassicHead['phase'];
+  /** The phase lasts until this time even if every member has arrived. */
+  readonly earliestEndMs: number;
   readonly deadlineMs: number;
   readonly waiters: Map<string, Waiter>;
 }
 
 /** An issued ID is normally used within a round trip. A client whose ID was evicted asks again. */
 const maxIssuedIds = 4_096;
+/**
+ * How long an empty group waits after its first member joins. Members that start together then share
+ * one rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python
+ * assigns no partitions and can stall in the rebalance that follows.
+ */
+const initialDelayMs = 500;
 
 export class ClassicGroups {
   readonly #host: ClassicHost;
@@ -171,7 +178,7 @@ export class ClassicGroups {
     this.#advance(group);
   }
 
-  /** Expires sessions and rebalance phases. */
+  /** Expires sessions, initial delays and rebalance phases. */
   tick(): void {
     const { groups, clock, writer } = this.#host;
     // A client cannot heartbeat while its request waits.
@@ -180,9 +187,10 @@ export class ClassicGroups {
     for (const [group, members] of this.#sessions.expired(groups, clock.now()))
       if (writer.isWritable) this.remove(group, members, 'member-expired');
     for (const [group, { deadlineMs, waiters }] of [...this.#barriers]) {
-      if (clock.now() < deadlineMs || !writer.isWritable) continue;
-      this.remove(group, lateMembers(this.#state(group), waiters), 'member-late');
-      if (this.#barriers.get(group)?.waiters === waiters) this.#advance(group, true);
+      if (!writer.isWritable) continue;
+      const isOverdue = clock.now() >= deadlineMs;
+      if (isOverdue) this.remove(group, lateMembers(this.#state(group), waiters), 'member-late');
+      if (this.#barriers.get(group)?.waiters === waiters) this.#advance(group, isOverdue);
     }
   }
 
@@ -205,7 +213,7 @@ export class ClassicGroups {
 
   #advance(group: string, isOverdue = false): void {
     const barrier = this.#barriers.get(group);
-    if (barrier !== undefined)
+    if (barrier !== undefined && this.#host.clock.now() >= barrier.earliestEndMs)
       this.#apply(group, decideGeneration(this.#state(group), barrier.waiters, isOverdue));
   }
 
@@ -229,12 +237,15 @@ export class ClassicGroups {
   /** After a change of phase, responds to the requests that waited and starts the next timeout. */
   #followPhase(group: string): void {
     const state = this.#state(group);
-    const { phase } = classicHead(state);
+    const { phase, leader } = classicHead(state);
     const previous = this.#barriers.get(group);
     if (previous?.phase === phase) return;
-    const deadlineMs = this.#host.clock.now() + phaseTimeoutMs(state);
+    const nowMs = this.#host.clock.now();
+    const deadlineMs = nowMs + phaseTimeoutMs(state);
+    // Only a group that was empty has no leader.
+    const earliestEndMs = Math.min(deadlineMs, nowMs + (leader === '' ? initialDelayMs : 0));
     if (phase === 'stable') this.#barriers.delete(group);
-    else this.#barriers.set(group, { phase, deadlineMs, waiters: new Map() });
+    else this.#barriers.set(group, { phase, earliestEndMs, deadlineMs, waiters: new Map() });
     for (const [member, { resolve, reject }] of previous?.waiters ?? []) {
       const response =
         phase === 'joining' ? this.#reject(rebalanceInProgress) : this.#respond(group, member);

@@ -76,6 +76,25 @@ describe('FindCoordinator', () => {
   });
 });
 
+describe('JoinGroup', () => {
+  it('puts members that start together into the first generation', async () => {
+    const other = await run(cluster.connectKafka(1));
+    const request = {
+      groupId: 'together',
+      protocolType: 'consumer',
+      sessionTimeoutMs: 60_000,
+      rebalanceTimeoutMs: 10_000,
+      protocols: [{ name: 'range', metadata: encodeSubscription(['orders']) }],
+    };
+    const first = kafka.send(joinGroupApi, 3, request);
+    await world.time.advance(200);
+    expect(await run(Promise.all([first, other.send(joinGroupApi, 3, request)]))).toMatchObject([
+      { generationId: 1, members: [{}, {}] },
+      { generationId: 1 },
+    ]);
+  });
+});
+
 describe('Kafka group offsets', () => {
   it('are never reported as absent while there is no coordinator', () => {
     expect(fetchedWithoutCoordinator.topics[0]?.partitions).toMatchObject([
