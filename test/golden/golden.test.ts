@@ -21,7 +21,7 @@ import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
 
 const root = fileURLToPath(new URL('.', import.meta.url));
-const levels = (await readdir(root)).filter((name) => name.startsWith('level-'));
+const levels = (await readdir(root)).filter((name) => /^level-\d+$/.test(name));
 
 describe.each(levels)('compatibility with data recorded by %s', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {

@@ -13,6 +13,11 @@ async function openShard(batches?: readonly Buffer[]) {
   const { classic } = loaded.shard;
   return {
     ...loaded,
+    /** Settles the first join of an empty group, which waits for more members. */
+    afterDelay: async <Result>(joining: Promise<Result>) => {
+      await loaded.runFor(1_000);
+      return loaded.settle(joining);
+    },
     join: (member: string, overrides: Partial<ClassicJoin> = {}, group = 'g') =>
       orCode(
         classic.join(group, {
@@ -49,7 +54,7 @@ const again = { isNew: false };
 async function stableGroup() {
   const group = await openShard();
   const { join, sync, settle } = group;
-  await settle(join('x'));
+  await group.afterDelay(join('x'));
   await settle(Promise.all([join('y', { instance: 'i' }), join('x', again)]));
   expect(await settle(Promise.all([sync('y', 2), sync('x', 2, 'x', 'y')]))).toEqual([
     'for y',
@@ -60,18 +65,21 @@ async function stableGroup() {
 
 describe('classic groups', () => {
   it('limits the member data of all groups together, also after a failover', async () => {
-    const large = { protocols: [{ name: 'range', metadata: Buffer.alloc(4_000_000) }] };
+    const large = {
+      sessionTimeoutMs: 60_000,
+      protocols: [{ name: 'range', metadata: Buffer.alloc(4_000_000) }],
+    };
     const full = 'GROUP_MAX_SIZE_REACHED';
     const first = await openShard();
-    for (let at = 0; at < 8; at++) await first.settle(first.join('x', large, `g${at}`));
+    for (let at = 0; at < 8; at++) await first.afterDelay(first.join('x', large, `g${at}`));
     expect(await first.settle(first.join('x', large))).toBe(full);
-    const { shard, join, settle } = await openShard(first.log.batches);
+    const { shard, join, settle, afterDelay } = await openShard(first.log.batches);
     const assignments = new Map([['x', Buffer.alloc(2_000_000)]]);
     expect(
       await settle(orCode(shard.classic.sync('g0', { member: 'x', generation: 1, assignments }))),
     ).toBe(full);
     await settle(shard.removeMembers('g0', [{ member: 'x', instance: '' }]));
-    expect(await settle(join('x', large))).toMatchObject({ generation: 1 });
+    expect(await afterDelay(join('x', large))).toMatchObject({ generation: 1 });
   });
 
   it('starts a generation when all have rejoined, and lists the members only to the leader', async () => {
@@ -87,10 +95,10 @@ describe('classic groups', () => {
   });
 
   it('chooses the protocol that most members prefer among those that all support', async () => {
-    const { join, settle } = await openShard();
+    const { join, settle, afterDelay } = await openShard();
     const first = { protocols: protocols('a', 'range', 'sticky') };
     const later = { protocols: protocols('a', 'custom', 'sticky', 'range') };
-    await settle(join('x', first));
+    await afterDelay(join('x', first));
     const [view] = await settle(
       Promise.all([join('y', later), join('z', later), join('x', { ...first, ...again })]),
     );
