@@ -66,6 +66,7 @@ async function stableGroup() {
 describe('classic groups', () => {
   it('limits the member data of all groups together, also after a failover', async () => {
     const large = {
+      rebalanceTimeoutMs: 60_000,
       sessionTimeoutMs: 60_000,
       protocols: [{ name: 'range', metadata: Buffer.alloc(4_000_000) }],
     };
