@@ -101,6 +101,7 @@ export function hookSessions(server: Server, hooks: SessionHooks): string[] {
   const { http2Servers } = server as unknown as Internals;
   if (!(http2Servers instanceof Map) || http2Servers.size === 0) return ['http2Servers'];
   for (const http2Server of http2Servers.keys()) {
+    http2Server.prependListener('stream', skipResponseIfClosed);
     http2Server.prependListener('stream', hooks.onStream);
     http2Server.prependListener('stream', (_stream, headers) => dropOversizedTimeout(headers));
     http2Server.on('session', (session) => {
@@ -109,6 +110,14 @@ export function hookSessions(server: Server, hooks: SessionHooks): string[] {
     });
   }
   return [];
+}
+
+/**
+ * Prevents a remotely triggered crash. A stream can be reset before its `stream` event fires.
+ * grpc-js rejects an unknown path or content type without checking for that, and `respond` throws.
+ */
+function skipResponseIfClosed(stream: ServerHttp2Stream): void {
+  if (stream.destroyed || stream.closed) Object.assign(stream, { respond: () => undefined });
 }
 
 /** Tracks the open HTTP/2 sessions of a server and makes sure that their sockets get closed. */
