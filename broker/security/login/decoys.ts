@@ -14,7 +14,7 @@ import {
 } from '../../../proto/model/users.ts';
 import { scramDefaults } from '../../../proto/security/scram-credentials.ts';
 
-/** What a client can observe about a credential without knowing the password. */
+/** The credential parameters that a client can observe without knowing the password. */
 interface Shape {
   readonly mechanism: ScramMechanism;
   readonly iterations: number;
