@@ -61,7 +61,9 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
       await tx.send({ topic: 'ledger', value: '10' });
       await page.getByRole('link', { name: 'bank/teller' }).click();
       await expectText(page, 'main', /open.*Participants.*ledger\/0/);
-      await act(page, 'Abort transaction', {});
+      await act(page, 'Abort transaction');
+      // The commit that follows must not overtake the abort.
+      await page.locator('dialog').waitFor({ state: 'hidden' });
     });
     await expect(stuck).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
     await expectText(page, 'main', 'No partition or group is waiting');
