@@ -1,5 +1,7 @@
 /** Maps each admin RPC that changes metadata to its decision function and its response. */
+
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { isSystemTopic } from '../../proto/metadata/topic-name.ts';
 import { type NodeId, topicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
@@ -11,6 +13,7 @@ import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster
 import { decided } from '../state/core/decision.ts';
 import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
 import { decideElectLeader } from '../state/core/elections/operator-election.ts';
+import { decideAlterQueue, decideCreateQueue, decideDeleteQueue } from '../state/core/queues.ts';
 import { decideReassignment } from '../state/core/reassignment.ts';
 import { decideAlterBroker } from '../state/core/settings.ts';
 import {
@@ -81,7 +84,24 @@ export function createAdminHandlers(options: AdminHandlersOptions): AdminHandler
     adminHandler(adminService.alterAcls, decideAcls, (response) => response),
     adminHandler(adminService.alterUser, decideUser, emptyResponse),
     adminHandler(adminService.alterQuota, decideQuota, emptyResponse),
+    ...queueHandlers(options),
   ]);
+}
+
+function queueHandlers({ random }: AdminHandlersOptions): (readonly [string, AdminHandler])[] {
+  return [
+    adminHandler(
+      queueService.createQueue,
+      (image, request) => decideCreateQueue(image, request, random.uuid()),
+      emptyResponse,
+    ),
+    adminHandler(
+      queueService.alterQueue,
+      (image, request) => decideAlterQueue(image, request, random.uuid()),
+      emptyResponse,
+    ),
+    adminHandler(queueService.deleteQueue, decideDeleteQueue, emptyResponse),
+  ];
 }
 
 function clusterHandlers({

@@ -21,6 +21,7 @@ import {
 } from '../model/ids.ts';
 import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
+import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 import type { TopicSettings } from '../model/topic-settings.ts';
 import type { User } from '../model/users.ts';
@@ -54,6 +55,8 @@ export interface MetadataImage {
   readonly users: PersistentMap<string, User>;
   /** Quotas by principal, such as `User:shop`. */
   readonly quotas: PersistentMap<string, Quota>;
+  /** Queues by name. */
+  readonly queues: PersistentMap<string, QueueImage>;
 }
 
 /** The latest incarnation (process) of a registered broker. */
@@ -80,6 +83,16 @@ export interface TopicImage {
   /** All settings, parsed and with defaults applied. */
   readonly settings: TopicSettings;
   readonly partitions: PersistentMap<PartitionNumber, PartitionState>;
+}
+
+export interface QueueImage {
+  readonly name: string;
+  /** A UUID that distinguishes this queue from deleted ones of the same name. */
+  readonly queueId: string;
+  /** Explicitly configured settings, as strings. */
+  readonly config: ReadonlyMap<string, string>;
+  /** All settings, parsed and with defaults applied. */
+  readonly settings: QueueSettings;
 }
 
 /** Counts of the partitions that one broker hosts. */
@@ -124,6 +137,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   acls: PersistentMap.empty<string, Acl>(),
   users: PersistentMap.empty<string, User>(),
   quotas: PersistentMap.empty<string, Quota>(),
+  queues: PersistentMap.empty<string, QueueImage>(),
   requests: {
     byId: PersistentMap.empty<string, RememberedRequest>(),
     order: PersistentMap.empty<number, string>(),

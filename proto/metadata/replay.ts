@@ -11,6 +11,7 @@ import type {
   MetadataRecord,
   PartitionState,
   ProducerIdsAllocated,
+  QueueChanged,
   RequestDone,
   TopicCreated,
 } from '../generated/highwater/metadata/v1/records.ts';
@@ -21,6 +22,7 @@ import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
+import { readQueueSettings } from '../model/queue-settings.ts';
 import { hasLimits, type Quota } from '../model/quotas.ts';
 import { readTopicSettings } from '../model/topic-settings.ts';
 import { type User, validateUser } from '../model/users.ts';
@@ -190,6 +192,11 @@ function replayBody(
       return putUser(draft, body.value);
     case 'quotaChanged':
       return putQuota(draft, body.value);
+    case 'queueChanged':
+      return putQueue(draft, body.value);
+    case 'queueDeleted':
+      draft.queues = draft.queues.delete(body.value.name, draft.owner);
+      return undefined;
   }
 }
 
@@ -451,6 +458,14 @@ function putUser(draft: ImageDraft, user: User): string | undefined {
     credentials.length === 0
       ? users.delete(name, owner)
       : users.set(name, { name, credentials }, owner);
+  return undefined;
+}
+
+function putQueue(draft: ImageDraft, { name, queueId, config }: QueueChanged): string | undefined {
+  if (name === '') return 'the queue name is empty';
+  if (!isUuid(queueId)) return 'the queue ID is not a UUID';
+  const queue = { name, queueId, config, settings: readQueueSettings(config) };
+  draft.queues = draft.queues.set(name, queue, draft.owner);
   return undefined;
 }
 

@@ -20,6 +20,8 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   for (const acl of image.acls.values()) yield record('aclAdded', acl);
   for (const user of image.users.values()) yield record('userChanged', user);
   for (const quota of image.quotas.values()) yield record('quotaChanged', quota);
+  for (const { name, queueId, config } of image.queues.values())
+    yield record('queueChanged', { name, queueId, config });
   if (nextProducerId > 0) {
     yield record('producerIdsAllocated', { first: producerId(0), count: nextProducerId });
   }

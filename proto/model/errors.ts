@@ -211,6 +211,8 @@ export const errorTable = {
   ),
   // Groups
   UNKNOWN_GROUP: permanent('NOT_FOUND', 'The group does not exist.'),
+  UNKNOWN_QUEUE: permanent('NOT_FOUND', 'The queue does not exist.'),
+  QUEUE_EXISTS: permanent('ALREADY_EXISTS', 'A queue with this name already exists.'),
   UNKNOWN_MEMBER: permanent('FAILED_PRECONDITION', 'The member is not part of the group.'),
   STALE_GENERATION: permanent(
     'FAILED_PRECONDITION',

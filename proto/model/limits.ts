@@ -192,6 +192,8 @@ export const limits = {
    * before serving. Creating more fails with INVALID_REQUEST, but existing groups always load.
    */
   maxShardGroups: 5_000,
+  /** Queues in a cluster. Every node holds their settings. More fail with INVALID_REQUEST. */
+  maxQueues: 10_000,
   /** Classic members' data per partition of `__groups`. More fails with GROUP_MAX_SIZE_REACHED. */
   maxShardClassicBytes: 32 * MiB,
   /** Transactional IDs per partition of `__transactions`. */

@@ -1,4 +1,4 @@
-/** Edits to the settings of topics and brokers. */
+/** Edits to the settings of topics, queues and brokers. */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
@@ -51,7 +51,7 @@ export function editSettings(
   return config;
 }
 
-function invalidEdit(name: string, message: string): Rejection {
+export function invalidEdit(name: string, message: string): Rejection {
   return rejected('INVALID_CONFIG', message, { setting: name.slice(0, 255) });
 }
 

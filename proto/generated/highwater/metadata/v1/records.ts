@@ -29,7 +29,7 @@ export const RoundPurpose = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
 }
 
 export const MetadataRecord = {
@@ -59,6 +59,8 @@ export const MetadataRecord = {
     if (message.body?.kind === 'aclRemoved') AclEntry.write(message.body.value, writer.uint32(330).fork()).ldelim();
     if (message.body?.kind === 'userChanged') UserChanged.write(message.body.value, writer.uint32(338).fork()).ldelim();
     if (message.body?.kind === 'quotaChanged') QuotaEntry.write(message.body.value, writer.uint32(346).fork()).ldelim();
+    if (message.body?.kind === 'queueChanged') QueueChanged.write(message.body.value, writer.uint32(418).fork()).ldelim();
+    if (message.body?.kind === 'queueDeleted') QueueDeleted.write(message.body.value, writer.uint32(426).fork()).ldelim();
     return writer;
   },
   encode(message: MetadataRecord): readonly Uint8Array[] {
@@ -95,6 +97,8 @@ export const MetadataRecord = {
         case 330: body_ = { kind: 'aclRemoved', value: AclEntry.read(reader, beginNested(reader)) }; break;
         case 338: body_ = { kind: 'userChanged', value: UserChanged.read(reader, beginNested(reader)) }; break;
         case 346: body_ = { kind: 'quotaChanged', value: QuotaEntry.read(reader, beginNested(reader)) }; break;
+        case 418: body_ = { kind: 'queueChanged', value: QueueChanged.read(reader, beginNested(reader)) }; break;
+        case 426: body_ = { kind: 'queueDeleted', value: QueueDeleted.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -1043,6 +1047,82 @@ export const RequestDone = {
   },
   decode(bytes: Uint8Array): RequestDone {
     return decodeMessage('RequestDone', bytes, (reader) => RequestDone.read(reader, reader.len));
+  },
+};
+
+/** Creates a queue, or replaces all its explicit settings. Since feature level 2. */
+export interface QueueChanged {
+  readonly name: string;
+  readonly queueId: string;
+  readonly config: ReadonlyMap<string, string>;
+}
+
+export const QueueChanged = {
+  write(message: QueueChanged, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    if (message.queueId.length > 0) writer.uint32(18).string(message.queueId);
+    for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: QueueChanged): readonly Uint8Array[] {
+    return [QueueChanged.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): QueueChanged {
+    let name_: string = '';
+    let queueId_: string = '';
+    const config_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        case 18: queueId_ = countValue(reader.string()); break;
+        case 26: {
+          checkListLimit(config_.size, 'config'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_, queueId: queueId_, config: config_ };
+  },
+  decode(bytes: Uint8Array): QueueChanged {
+    return decodeMessage('QueueChanged', bytes, (reader) => QueueChanged.read(reader, reader.len));
+  },
+};
+
+export interface QueueDeleted {
+  readonly name: string;
+}
+
+export const QueueDeleted = {
+  write(message: QueueDeleted, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    return writer;
+  },
+  encode(message: QueueDeleted): readonly Uint8Array[] {
+    return [QueueDeleted.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): QueueDeleted {
+    let name_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_ };
+  },
+  decode(bytes: Uint8Array): QueueDeleted {
+    return decodeMessage('QueueDeleted', bytes, (reader) => QueueDeleted.read(reader, reader.len));
   },
 };
 

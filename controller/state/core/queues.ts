@@ -1,0 +1,100 @@
+/** Decides changes to queues and their settings. Brokers authorize the requests and validate the names. */
+
+import { type MetadataImage, type QueueImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { featureError } from '../../../proto/model/feature-levels.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import {
+  defaultQueueSettings,
+  type QueueSettings,
+  queueSettings,
+  readQueueSettings,
+  validateQueueSetting,
+} from '../../../proto/model/queue-settings.ts';
+import { formatSettingError } from '../../../proto/model/setting.ts';
+import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
+import { diffSettings, editSettings, invalidEdit, type SettingEdits } from './settings.ts';
+
+/** Unlike an implicitly created share group, such a queue starts at the earliest record by default. */
+export function decideCreateQueue(
+  image: MetadataImage,
+  { name, config }: Pick<QueueImage, 'name' | 'config'>,
+  newQueueId: string,
+): Outcome<undefined> {
+  if (image.queues.has(name))
+    return rejected('QUEUE_EXISTS', `queue "${name}" already exists`, { queue: name });
+  if (!config.get('queue.topics'))
+    return invalidEdit('queue.topics', `queue "${name}" needs at least one topic in queue.topics`);
+  const set = new Map([['share.auto.offset.reset', 'earliest'], ...config]);
+  return decideAlterQueue(image, { name, set, reset: [], createIfMissing: true }, newQueueId);
+}
+
+export function decideAlterQueue(
+  image: MetadataImage,
+  request: SettingEdits & { readonly name: string; readonly createIfMissing?: boolean | undefined },
+  newQueueId: string,
+): Outcome<undefined> {
+  const { name } = request;
+  const unsupported = featureError(image.featureLevel, 'queues');
+  if (unsupported !== undefined)
+    return rejected(unsupported.code, unsupported.message, unsupported.facts);
+  const before = image.queues.get(name);
+  if (before === undefined && request.createIfMissing !== true) return missingQueue(name);
+  if (before === undefined && image.queues.size >= limits.maxQueues)
+    return rejected(
+      'INVALID_REQUEST',
+      `cannot create queue "${name}": the cluster has reached the limit of ${limits.maxQueues} queues; delete unused ones`,
+    );
+  for (const [setting, value] of request.set) {
+    const error = validateQueueSetting(setting, value);
+    if (error !== undefined) return invalidEdit(setting, formatSettingError(error));
+  }
+  const config = editSettings(before?.config ?? new Map(), request, queueSettings);
+  if ('code' in config) return config;
+  if (before !== undefined && diffSettings(before.config, config) === undefined)
+    return decided(undefined);
+  return (
+    checkTopics(image, before?.settings ?? defaultQueueSettings, readQueueSettings(config)) ??
+    decided(undefined, [
+      record('queueChanged', { name, queueId: before?.queueId ?? newQueueId, config }),
+    ])
+  );
+}
+
+export function decideDeleteQueue(
+  image: MetadataImage,
+  { name }: Pick<QueueImage, 'name'>,
+): Outcome<undefined> {
+  return image.queues.has(name)
+    ? decided(undefined, [record('queueDeleted', { name })])
+    : missingQueue(name);
+}
+
+/** Only newly named topics must exist, so that a deleted topic does not block other changes. */
+function checkTopics(
+  image: MetadataImage,
+  before: QueueSettings,
+  { topics, deadLetter }: QueueSettings,
+): Rejection | undefined {
+  if (deadLetter !== undefined && topics.includes(deadLetter))
+    return invalidEdit(
+      'errors.deadletterqueue.topic.name',
+      `the queue receives from "${deadLetter}", so its dead letters would be delivered again; choose another topic`,
+    );
+  const added = topics.filter((name) => !before.topics.includes(name));
+  if (deadLetter !== undefined && deadLetter !== before.deadLetter) added.push(deadLetter);
+  for (const name of added) {
+    const topic = topicNamed(image, name);
+    if (topic === undefined)
+      return rejected('UNKNOWN_TOPIC', `topic "${name}" does not exist; create it first`, {
+        topic: name,
+      });
+    if (topic.isInternal)
+      return rejected('INVALID_TOPIC', `topic "${name}" is internal and cannot be used by a queue`);
+  }
+  return undefined;
+}
+
+function missingQueue(name: string): Rejection {
+  return rejected('UNKNOWN_QUEUE', `queue "${name}" does not exist`, { queue: name });
+}

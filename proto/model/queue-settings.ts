@@ -1,0 +1,169 @@
+/**
+ * Queue settings. Kafka's clients see them as the configs of a group, and those that Kafka has too
+ * keep its names. Values are sent and stored as strings; only `readQueueSettings` parses them.
+ */
+import {
+  findSetting,
+  listItems,
+  type SettingDefinition,
+  type SettingError,
+  validateSetting,
+} from './setting.ts';
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+
+/** An ISO 8601 duration in days, hours, minutes and seconds, such as `P1DT12H`. */
+const isoDuration =
+  /P(?=.)(?:(\d{1,5})D)?(?:T(?=.)(?:(\d{1,6})H)?(?:(\d{1,8})M)?(?:(\d{1,10}(?:\.\d{1,9})?)S)?)?/;
+
+const definitions = {
+  'queue.topics': {
+    type: {
+      kind: 'text',
+      pattern: /^(?=.{0,4096}$)([\w.-]{1,249}(,[\w.-]{1,249})*)?$/,
+      expected: 'comma-separated topic names, at most 4096 characters in all',
+    },
+    default: '',
+    description: "The topics that workers receive from. Kafka's share consumers name their own.",
+  },
+  'share.auto.offset.reset': {
+    type: {
+      kind: 'text',
+      pattern: new RegExp(`^(earliest|latest|by_duration:${isoDuration.source})$`),
+      expected: 'earliest, latest, or by_duration: and an ISO 8601 duration such as PT1H',
+    },
+    default: 'latest',
+    description:
+      'Where the queue starts in a partition that it has not read before. Creating a queue explicitly sets this to earliest.',
+  },
+  'share.delivery.count.limit': {
+    type: { kind: 'integer', min: 1, max: 100, unit: 'count' },
+    default: '5',
+    description: 'How many times a record is delivered before it is dead.',
+  },
+  'share.record.lock.duration.ms': {
+    type: { kind: 'integer', min: 100, max: hourMs, unit: 'ms' },
+    default: '30000',
+    description: 'How long a worker holds a record unless it acknowledges or renews it.',
+  },
+  'share.partition.max.record.locks': {
+    type: { kind: 'integer', min: 1, max: 100_000, unit: 'count' },
+    default: '10000',
+    description: 'How many records of one partition all workers together may hold.',
+  },
+  'share.isolation.level': {
+    type: { kind: 'fixed', value: 'read_committed' },
+    default: 'read_committed',
+    description: 'A queue never delivers records of open or aborted transactions.',
+  },
+  'share.session.timeout.ms': {
+    type: { kind: 'integer', min: 1_000, max: 600_000, unit: 'ms' },
+    default: '45000',
+    description: 'A worker that sends no heartbeat for this long is removed from the queue.',
+  },
+  'share.heartbeat.interval.ms': {
+    type: { kind: 'integer', min: 100, max: 60_000, unit: 'ms' },
+    default: '1000',
+    description:
+      'How often workers send heartbeats. At most a third of the session timeout is used.',
+  },
+  'queue.backoff.min.ms': {
+    type: { kind: 'integer', min: 0, max: 7 * dayMs, unit: 'ms' },
+    default: '0',
+    description: 'The wait before the first retry, which doubles with each further one.',
+  },
+  'queue.backoff.max.ms': {
+    type: { kind: 'integer', min: 0, max: 7 * dayMs, unit: 'ms' },
+    default: '60000',
+    description: 'The wait before a retry stops doubling at this value.',
+  },
+  'queue.delays': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description: 'Whether a record waits until the time in its highwater.deliver-at header.',
+  },
+  'queue.order': {
+    type: { kind: 'choice', values: ['none', 'key'] },
+    default: 'none',
+    description:
+      'With key, a record is delivered only after the previous one of its key is finished.',
+  },
+  'errors.deadletterqueue.topic.name': {
+    type: { kind: 'text', pattern: /^[\w.-]{0,249}$/, expected: 'a topic name, or empty' },
+    default: '',
+    description:
+      'The topic that gets a copy of each dead record. It must exist, and you must be allowed to write to it.',
+  },
+} as const satisfies Record<string, Omit<SettingDefinition, 'name'>>;
+
+export type QueueSettingName = keyof typeof definitions;
+
+export const queueSettings: readonly SettingDefinition[] = Object.entries(definitions).map(
+  ([name, definition]) => ({ name, ...definition }),
+);
+
+/** The parsed settings of one queue. */
+export interface QueueSettings {
+  readonly topics: readonly string[];
+  /** Where to start in a partition without stored progress. */
+  readonly start: 'earliest' | 'latest' | { readonly agoMs: number };
+  readonly attempts: number;
+  readonly lockMs: number;
+  /** The limit on the acquired records of one partition. */
+  readonly maxInFlight: number;
+  readonly sessionTimeoutMs: number;
+  readonly heartbeatIntervalMs: number;
+  /** `maxMs` is never below `minMs`. */
+  readonly backoff: { readonly minMs: number; readonly maxMs: number };
+  readonly delays: boolean;
+  readonly order: 'none' | 'key';
+  /** The dead-letter topic. Without one, dead records are only counted. */
+  readonly deadLetter: string | undefined;
+}
+
+/** Validates one setting in isolation from the others. Returns undefined if it is valid. */
+export function validateQueueSetting(name: string, value: string): SettingError | undefined {
+  const setting = findSetting(queueSettings, name, value);
+  return 'expected' in setting ? setting : validateSetting(setting, value);
+}
+
+/** Parses a queue's config. Unknown names are ignored and invalid values get the default. */
+export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSettings {
+  const text = (name: QueueSettingName): string => {
+    const value = config.get(name);
+    const isValid = value !== undefined && validateQueueSetting(name, value) === undefined;
+    return isValid ? value : definitions[name].default;
+  };
+  const number = (name: QueueSettingName): number => Number(text(name));
+  const minMs = number('queue.backoff.min.ms');
+  const sessionTimeoutMs = number('share.session.timeout.ms');
+  return {
+    topics: [...new Set(listItems(text('queue.topics')))],
+    start: parseStart(text('share.auto.offset.reset')),
+    attempts: number('share.delivery.count.limit'),
+    lockMs: number('share.record.lock.duration.ms'),
+    maxInFlight: number('share.partition.max.record.locks'),
+    sessionTimeoutMs,
+    heartbeatIntervalMs: Math.min(
+      number('share.heartbeat.interval.ms'),
+      Math.floor(sessionTimeoutMs / 3),
+    ),
+    backoff: { minMs, maxMs: Math.max(minMs, number('queue.backoff.max.ms')) },
+    delays: text('queue.delays') === 'true',
+    order: text('queue.order') === 'key' ? 'key' : 'none',
+    deadLetter: text('errors.deadletterqueue.topic.name') || undefined,
+  };
+}
+
+export const defaultQueueSettings = readQueueSettings(new Map());
+
+function parseStart(text: string): QueueSettings['start'] {
+  if (text === 'earliest' || text === 'latest') return text;
+  const parts = isoDuration.exec(text) ?? [];
+  const agoMs = [dayMs, hourMs, 60_000, 1_000].reduce(
+    (sum, unitMs, index) => sum + unitMs * Number(parts[index + 1] ?? 0),
+    0,
+  );
+  return { agoMs: Math.round(agoMs) };
+}
