@@ -1,8 +1,10 @@
 import type { NodeId } from '../../proto/model/ids.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { LockCoordinator } from '../coordinator/lock/lock-coordinator.ts';
+import type { QueueCoordinator } from '../coordinator/queue/queue-coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
@@ -22,6 +24,9 @@ import { RoutingApi } from './metadata/routing-api.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
+import { DeliveryApi } from './queue/delivery-api.ts';
+import { QueueProgress } from './queue/queue-progress.ts';
+import { ShareLeaders } from './queue/share-leaders.ts';
 import { TransactionApi } from './transaction/transaction-api.ts';
 
 /** Everything that a client can ask a broker to do, independent of the wire protocol. */
@@ -36,6 +41,10 @@ export interface BrokerApi {
   readonly groups: GroupApi;
   readonly transactions: TransactionApi;
   readonly locks: LockApi;
+  readonly delivery: DeliveryApi;
+  /** For the broker's own wiring. Listeners use `delivery`. */
+  readonly shareLeaders: ShareLeaders;
+  readonly progress: QueueProgress;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
@@ -51,6 +60,8 @@ export interface BrokerApiOptions
   readonly leaders: LeaderGateway;
   readonly calls: BrokerCalls;
   readonly lockCoordinator: LockCoordinator;
+  readonly queueCoordinator: QueueCoordinator;
+  readonly logger: Logger;
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
   readonly lostLeaders?: ReadonlyMap<NodeId, number>;
@@ -74,11 +85,17 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const guards = new GuardVerifier(dependencies);
   produce.addCheck((candidate) => guards.check(candidate));
   const admin = new AdminApi(dependencies);
+  const plain = new PlainRecordsApi({ ...dependencies, produce, fetch });
+  const shareLeaders = new ShareLeaders({ ...dependencies, fetch, offsets, plain });
+  const progress = new QueueProgress({ ...dependencies, shareLeaders });
   return {
     admission,
     produce,
     fetch,
-    plain: new PlainRecordsApi({ ...dependencies, produce, fetch }),
+    plain,
+    shareLeaders,
+    progress,
+    delivery: new DeliveryApi({ ...dependencies, shareLeaders }),
     offsets,
     locks: new LockApi({ ...dependencies, offsets, guards }),
     metadata: new MetadataApi(dependencies),

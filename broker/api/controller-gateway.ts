@@ -3,6 +3,7 @@ import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts'
 import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
 import type { Quota } from '../../proto/model/quotas.ts';
 import type { UserCredential } from '../../proto/model/users.ts';
+import type { DroppedRecords } from '../coordinator/queue/core/share-partition.ts';
 
 /** The requests that the API sends to the active controller. */
 export interface ControllerGateway {
@@ -19,6 +20,8 @@ export interface ControllerGateway {
   committedRevision(wait: ControllerWait): Promise<Revision>;
   /** Resolves only once a majority of the voters has confirmed the active controller. */
   voterLiveness(wait: ControllerWait): Promise<VoterLiveness>;
+  /** Adds an event to the journal, if a controller can be reached. */
+  reportDroppedRecords(report: DroppedRecordsReport): void;
   /** Reserves a block of producer IDs for this broker. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>;
   readEvents(query: EventQuery): EventCursor;
@@ -154,4 +157,10 @@ interface ClusterEvent {
   readonly reason: string;
   readonly evidence: ReadonlyMap<string, string>;
   readonly revision: Revision;
+}
+
+export interface DroppedRecordsReport extends DroppedRecords {
+  readonly queue: string;
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
 }

@@ -16,6 +16,7 @@ import type {
   AdminChangeResult,
   ControllerGateway,
   ControllerWait,
+  DroppedRecordsReport,
   EventCursor,
   EventQuery,
   VoterLiveness,
@@ -109,22 +110,22 @@ export class ControllerClient implements ControllerGateway {
     }
   }
 
-  /** Adds an event to the journal if a controller can be reached. The broker's log has it either way. */
   reportHangingTransaction(report: Omit<ReportHangingTransactionRequest, 'nodeId'>): void {
-    const {
-      nodeId,
-      links,
-      metadata: { activeController },
-    } = this.#options;
-    if (activeController === undefined) return;
-    links
-      .call(
-        activeController,
-        controlMethods.reportHangingTransaction,
-        { ...report, nodeId },
-        attemptTimeoutMs,
-      )
-      .catch(() => undefined);
+    this.#report(controlMethods.reportHangingTransaction, {
+      ...report,
+      nodeId: this.#options.nodeId,
+    });
+  }
+
+  reportDroppedRecords(report: DroppedRecordsReport): void {
+    this.#report(controlMethods.reportDroppedRecords, { ...report, nodeId: this.#options.nodeId });
+  }
+
+  /** Adds an event to the journal if a controller can be reached. The broker's log has it either way. */
+  #report<Request, Response>(method: ControlMethod<Request, Response>, request: Request): void {
+    const { links, metadata } = this.#options;
+    if (metadata.activeController === undefined) return;
+    links.call(metadata.activeController, method, request, attemptTimeoutMs).catch(() => undefined);
   }
 
   readEvents(query: EventQuery): EventCursor {

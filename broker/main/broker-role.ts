@@ -6,8 +6,10 @@ import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
-import { createBrokerApi } from '../api/broker-api.ts';
+import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
+import { ShareLeader } from '../api/queue/share-leader.ts';
+import { queueHost, ShareLeaders } from '../api/queue/share-leaders.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
@@ -24,6 +26,10 @@ import {
   createLockCoordinator,
   type LockCoordinator,
 } from '../coordinator/lock/lock-coordinator.ts';
+import {
+  createQueueCoordinator,
+  type QueueCoordinator,
+} from '../coordinator/queue/queue-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
@@ -82,6 +88,8 @@ export class BrokerRole {
   #groups: GroupCoordinator | undefined;
   #transactions: TransactionCoordinator | undefined;
   #locks: LockCoordinator | undefined;
+  #queues: QueueCoordinator | undefined;
+  #shareLeaders: ShareLeaders | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -155,6 +163,11 @@ export class BrokerRole {
     for (const shard of this.#groups?.readyShards() ?? []) yield* shard.peekAll();
   }
 
+  /** The partitions of queues that this broker leads. */
+  shareLeaders(): ShareLeader[] {
+    return this.#shareLeaders?.all() ?? [];
+  }
+
   transactions(): TransactionStats | undefined {
     return this.#transactions?.stats();
   }
@@ -185,8 +198,9 @@ export class BrokerRole {
       addressOf: (node: NodeId) => metadata.peerAddressOf(node),
     };
     const calls = new BrokerCalls({ ...peers, nodeId, random, metadata });
-    const coordinators = this.#startCoordinators(controller, calls);
-    const api = createBrokerApi({
+    const coordinators = this.#startCoordinators(controller, calls, () => api.shareLeaders);
+    const api: BrokerApi = createBrokerApi({
+      logger,
       nodeId,
       clock,
       access,
@@ -204,6 +218,8 @@ export class BrokerRole {
       storage: replicas,
       settings: this.#options.settings,
     });
+    this.#shareLeaders = api.shareLeaders;
+    metadata.watch(() => api.shareLeaders.onMetadataChanged());
     serveForwarded(api, calls, clock);
     calls.listen();
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
@@ -221,7 +237,11 @@ export class BrokerRole {
     );
   }
 
-  #startCoordinators(controller: ControllerClient, calls: BrokerCalls) {
+  #startCoordinators(
+    controller: ControllerClient,
+    calls: BrokerCalls,
+    shareLeaders: () => ShareLeaders,
+  ) {
     const { nodeId, machine, time, offsetsRetentionMs } = this.#options;
     const shared: CoordinatorOptions & { readonly calls: BrokerCalls } = {
       nodeId,
@@ -239,6 +259,7 @@ export class BrokerRole {
       brokerLeaseMs: this.#options.sessionMs,
       counters: this.traffic.locks,
     });
+    this.#queues = createQueueCoordinator({ ...shared, random: machine.random });
     this.#groups = createGroupCoordinator({
       ...shared,
       offsetsRetentionMs,
@@ -252,6 +273,7 @@ export class BrokerRole {
       hosts: {
         partition: partitionHost({ ...shared, replicas: () => this.#replicaManager }),
         group: groupHost(this.#groups, shared.image),
+        queue: queueHost(shareLeaders, shared.image),
       },
       expiryTime: () => time.confirmed(),
       maxEpoch: machine.maxProducerEpoch,
@@ -259,6 +281,7 @@ export class BrokerRole {
     });
     return {
       lockCoordinator: this.#locks,
+      queueCoordinator: this.#queues,
       coordinator: this.#groups,
       transactions: this.#transactions,
     };
@@ -292,6 +315,7 @@ export class BrokerRole {
     this.#groups?.close();
     this.#transactions?.close();
     this.#locks?.close();
+    this.#queues?.close();
     this.#replicaManager?.stop();
     this.#runtime.close();
     this.metadata.close();

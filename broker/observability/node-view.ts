@@ -2,6 +2,7 @@
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { ShareLeader } from '../api/queue/share-leader.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
@@ -33,6 +34,7 @@ interface ObservedBroker {
   readonly replicaManager: ReplicaManager | undefined;
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
+  shareLeaders(): readonly ShareLeader[];
   locks(): Iterable<LockState>;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
@@ -83,6 +85,7 @@ export interface NodeView {
   /** The consumer groups that this node coordinates. */
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
+  shareLeaders(): readonly ShareLeader[];
   /** Undefined until the node hosts replicas. */
   maintenance(): Pick<LogMaintenance, 'counts' | 'space'> | undefined;
   isReady(): boolean;
@@ -128,6 +131,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     locks: () => broker?.locks() ?? [],
     groups: () => broker?.groups() ?? [],
     transactions: () => broker?.transactions(),
+    shareLeaders: () => broker?.shareLeaders() ?? [],
     maintenance: () => broker?.replicaManager?.maintenance,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,

@@ -2,16 +2,19 @@
  * The RPCs that a controller serves to other nodes. Every controller accepts heartbeats and
  * election reports. Only the active controller accepts changes.
  */
-import type {
-  AllocateProducerIdsRequest,
-  AlterPartitionsRequest,
-  HeartbeatRequest,
-  HeartbeatResponse,
-  PromiseAnswersRequest,
-  ReadEventsRequest,
-  ReadEventsResponse,
-  RegisterBrokerRequest,
-  ReportHangingTransactionRequest,
+
+import { groupSubject } from '../../proto/console/event-subjects.ts';
+import {
+  type AllocateProducerIdsRequest,
+  type AlterPartitionsRequest,
+  type HeartbeatRequest,
+  type HeartbeatResponse,
+  type PromiseAnswersRequest,
+  type ReadEventsRequest,
+  type ReadEventsResponse,
+  type RegisterBrokerRequest,
+  ReportDroppedRecordsRequest,
+  type ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import {
   type ControlMethod,
@@ -74,6 +77,9 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       ),
       brokerMethod(controlMethods.reportHangingTransaction, (request) =>
         recordHangingTransaction(options, request),
+      ),
+      brokerMethod(controlMethods.reportDroppedRecords, (request) =>
+        recordDroppedRecords(options, request),
       ),
       controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
         readEvents(options, request, (count) => throttle.admit(count, deadlineMs)),
@@ -191,19 +197,35 @@ async function allocateProducerIds(
   return response;
 }
 
-async function recordHangingTransaction(
-  { queue }: ControlServiceOptions,
+function recordHangingTransaction(
+  options: ControlServiceOptions,
   { subject, isCommit, ...evidence }: ReportHangingTransactionRequest,
 ) {
   const reason = isCommit
     ? 'its leader committed a hanging transaction whose marker had been lost'
     : 'its leader aborted a hanging transaction that no coordinator knew to be committed';
-  const event: EventDraft = {
+  return recordEvent(options, {
     kind: 'transaction-resolved',
     subject: subject.slice(0, 2 * limits.maxTopicNameBytes),
     reason,
     evidence,
-  };
+  });
+}
+
+/** The event gives only the topic's ID, because whoever may see the queue may read it. */
+function recordDroppedRecords(
+  options: ControlServiceOptions,
+  { queue, ...evidence }: ReportDroppedRecordsRequest,
+) {
+  return recordEvent(options, {
+    kind: 'queue-records-dropped',
+    subject: groupSubject(queue.slice(0, limits.maxClientIdBytes)),
+    reason: `records were deleted before the queue had finished them (up to ${evidence.count})`,
+    evidence,
+  });
+}
+
+async function recordEvent({ queue }: ControlServiceOptions, event: EventDraft) {
   await queue.decide(() => ({
     kind: 'decided',
     records: [],

@@ -23,6 +23,8 @@ import {
   ReadEventsResponse,
   RegisterBrokerRequest,
   RegisterBrokerResponse,
+  ReportDroppedRecordsRequest,
+  ReportDroppedRecordsResponse,
   ReportHangingTransactionRequest,
   ReportHangingTransactionResponse,
 } from '../generated/highwater/peer/v1/control.ts';
@@ -54,6 +56,7 @@ export const controlMethods = {
   readCommitted: method(9, ReadCommittedRequest, ReadCommittedResponse),
   readCallers: method(11, ReadCallersRequest, ReadCallersResponse),
   allocateProducerIds: method(6, AllocateProducerIdsRequest, AllocateProducerIdsResponse),
+  reportDroppedRecords: method(21, ReportDroppedRecordsRequest, ReportDroppedRecordsResponse),
   reportHangingTransaction: method(
     20,
     ReportHangingTransactionRequest,

@@ -282,6 +282,19 @@ export const errorTable = {
     'RESOURCE_EXHAUSTED',
     'The lock has too many waiters, or its coordinator has too many locks.',
   ),
+  // Queue delivery
+  RECORD_NOT_ACQUIRED: permanent(
+    'FAILED_PRECONDITION',
+    'The worker does not hold the record: its lock expired, the leader changed, or another worker has it.',
+  ),
+  RECORD_FINISHED: permanent(
+    'FAILED_PRECONDITION',
+    'The record was already accepted or is dead, and will not be delivered again.',
+  ),
+  QUEUE_STATE_FENCED: permanent(
+    'FAILED_PRECONDITION',
+    "Between brokers: another leader or a reset has taken over a queue's state.",
+  ),
   // Controllers and membership
   NOT_CONTROLLER: transient('UNAVAILABLE', 'This controller is not the active one.'),
   CONTROLLER_NOT_AVAILABLE: transient('UNAVAILABLE', 'No active controller can be reached.'),

@@ -30,6 +30,7 @@ export const eventKinds = [
   'voter-storage-lost',
   'features-finalised',
   'transaction-resolved',
+  'queue-records-dropped',
 ] as const;
 
 export type EventKind = (typeof eventKinds)[number];

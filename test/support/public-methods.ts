@@ -1,5 +1,6 @@
 /** Every method of the public gRPC services. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { deliveryService } from '../../proto/generated/highwater/v1/delivery.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
@@ -13,6 +14,7 @@ export type PublicMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown,
 const services = [
   adminService,
   fetchService,
+  deliveryService,
   groupService,
   lockService,
   metadataService,

@@ -15,6 +15,7 @@ import type {
   EventPage,
 } from '../../api/controller-gateway.ts';
 import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
+import { registerDeliveryService } from './delivery-service.ts';
 import { registerFetchService } from './fetch-service.ts';
 import { registerGroupService } from './group-service.ts';
 import { registerLockService } from './lock-service.ts';
@@ -30,6 +31,7 @@ export function registerGrpcServices(
   const router = new MethodRouter(registry, api.admission, identity);
   registerProduceService(router, api);
   registerFetchService(router, api);
+  registerDeliveryService(router, api);
   registerGroupService(router, api);
   registerTransactionService(router, api);
   registerMetadataService(router, api);

@@ -8,6 +8,7 @@ import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
 import type { NodeView } from '../node-view.ts';
 import { addGroupMetrics, type LagPeers } from './group-metrics.ts';
 import { addProcessMetrics } from './process-metrics.ts';
+import { addQueueMetrics } from './queue-metrics.ts';
 import { type HistogramData, MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
 import type { TopicTraffic, TrafficStats } from './traffic.ts';
@@ -45,6 +46,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addAuditCounters(registry, node);
   addQuotaCounters(registry, node);
   addTransactionMetrics(registry, node);
+  addQueueMetrics(registry, node);
   addLockMetrics(registry, node);
   addProcessMetrics(registry);
   return registry;

@@ -67,6 +67,8 @@ export function serveApi(
     storage: () => undefined,
     settings: [],
     lockCoordinator: undefined as never,
+    queueCoordinator: undefined as never,
+    logger: silentLogger,
     random: new SeededRandom(1),
     leaders: undefined as never,
     calls: new BrokerCalls({

@@ -50,6 +50,7 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   readCallers: 'ReadCallersRequest',
   allocateProducerIds: 'AllocateProducerIdsRequest',
   reportHangingTransaction: 'ReportHangingTransactionRequest',
+  reportDroppedRecords: 'ReportDroppedRecordsRequest',
 };
 
 /** Sends well-formed random controller requests, as an unknown node or impersonating the target. */

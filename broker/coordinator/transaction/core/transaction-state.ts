@@ -32,13 +32,13 @@ export interface TransactionRef extends ProducerIdentity {
   readonly transactionalId: string;
 }
 
-export const participantKinds = ['partition', 'group'] as const;
+export const participantKinds = ['partition', 'group', 'queue'] as const;
 export type ParticipantKind = (typeof participantKinds)[number];
 
 /** Something that holds a transaction's writes until a marker commits or aborts them. */
 export interface Participant {
   readonly kind: ParticipantKind;
-  /** `<topic ID>/<partition>`, or a group's name. The coordinator does not interpret it. */
+  /** `<topic ID>/<partition>`, a group's name, or a `shareKey`. The coordinator does not interpret it. */
   readonly key: string;
 }
 

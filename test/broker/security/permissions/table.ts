@@ -8,6 +8,7 @@
 
 import { noTopicId } from '../../../../broker/api/hosted-partitions.ts';
 import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
+import { deliveryService } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import { lockService } from '../../../../proto/generated/highwater/v1/lock.ts';
@@ -106,6 +107,7 @@ const transaction = {
 };
 const claim = { name: 'leader', claimId: 'c', token: 1n };
 const guard = { name: 'absent', token: 1n };
+const worker = { queue: 'absent', memberId: 'm' };
 const absentNode = { nodeId: nodeId(9) };
 
 function recordBatch(isTransactional: boolean): Buffer {
@@ -243,6 +245,16 @@ const grpcRows = [
     'describe transactional-id checkout',
   ),
   grpc(transactionService.abortTransaction, transaction, 'write transactional-id absent'),
+
+  grpc(deliveryService.receive, worker, 'read group absent'),
+  grpc(deliveryService.acknowledge, worker, 'read group absent'),
+  grpc(
+    deliveryService.acknowledge,
+    { ...worker, transaction },
+    'read group absent',
+    'write transactional-id absent',
+  ),
+  grpc(deliveryService.releaseWorker, worker, 'read group absent'),
 
   grpc(lockService.findLockCoordinators, {}),
   grpc(lockService.acquireLock, { ...claim, ttlMs: 10_000, onlyIfFree: true }, 'write lock leader'),

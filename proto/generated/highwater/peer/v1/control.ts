@@ -1345,3 +1345,82 @@ export const ReportHangingTransactionResponse = {
     return decodeMessage('ReportHangingTransactionResponse', bytes, (reader) => ReportHangingTransactionResponse.read(reader, reader.len));
   },
 };
+
+/** Records in the event journal that records were deleted before a queue had finished them. */
+export interface ReportDroppedRecordsRequest {
+  readonly nodeId: NodeId;
+  readonly queue: string;
+  readonly topicId: TopicId;
+  readonly partition: number;
+  readonly firstOffset: number;
+  readonly lastOffset: number;
+  readonly count: number;
+}
+
+export const ReportDroppedRecordsRequest = {
+  write(message: ReportDroppedRecordsRequest, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.queue.length > 0) writer.uint32(18).string(message.queue);
+    if (message.topicId.length > 0) writer.uint32(26).string(message.topicId);
+    if (message.partition !== 0) writer.uint32(32).uint32(message.partition);
+    if (message.firstOffset !== 0) writeVarint64(writer.uint32(40), 'uint64', message.firstOffset);
+    if (message.lastOffset !== 0) writeVarint64(writer.uint32(48), 'uint64', message.lastOffset);
+    if (message.count !== 0) writeVarint64(writer.uint32(56), 'uint64', message.count);
+    return writer;
+  },
+  encode(message: ReportDroppedRecordsRequest): readonly Uint8Array[] {
+    return [ReportDroppedRecordsRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportDroppedRecordsRequest {
+    let nodeId_: NodeId = 0 as NodeId;
+    let queue_: string = '';
+    let topicId_: TopicId = '' as TopicId;
+    let partition_: number = 0;
+    let firstOffset_: number = 0;
+    let lastOffset_: number = 0;
+    let count_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: queue_ = countValue(reader.string()); break;
+        case 26: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
+        case 32: partition_ = reader.uint32(); break;
+        case 40: firstOffset_ = readVarint64(reader, 'uint64', 'first_offset'); break;
+        case 48: lastOffset_ = readVarint64(reader, 'uint64', 'last_offset'); break;
+        case 56: count_ = readVarint64(reader, 'uint64', 'count'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, queue: queue_, topicId: topicId_, partition: partition_, firstOffset: firstOffset_, lastOffset: lastOffset_, count: count_ };
+  },
+  decode(bytes: Uint8Array): ReportDroppedRecordsRequest {
+    return decodeMessage('ReportDroppedRecordsRequest', bytes, (reader) => ReportDroppedRecordsRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReportDroppedRecordsResponse {
+}
+
+export const ReportDroppedRecordsResponse = {
+  write(message: ReportDroppedRecordsResponse, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: ReportDroppedRecordsResponse): readonly Uint8Array[] {
+    return [ReportDroppedRecordsResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportDroppedRecordsResponse {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): ReportDroppedRecordsResponse {
+    return decodeMessage('ReportDroppedRecordsResponse', bytes, (reader) => ReportDroppedRecordsResponse.read(reader, reader.len));
+  },
+};

@@ -1,0 +1,215 @@
+/**
+ * One long-polling receive. It reserves records, commits a state write, reads the records, and only
+ * then acquires them. The write keeps a deposed leader from delivering what its successor has finished,
+ * and makes the previous record of each key durably finished.
+ */
+
+import { totalLength } from '../../../proto/model/buffer-retention.ts';
+import type { AcquiredRange } from '../../../proto/model/delivery.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
+import { type Demand, SharePartition } from '../../coordinator/queue/core/share-partition.ts';
+import { Admission } from '../admission.ts';
+import { mayRead } from '../fetch/read-scheduler.ts';
+import { type Failure, type RequestContext, responseDeadline } from '../request.ts';
+import { ShareLeader } from './share-leader.ts';
+import { ShareLeaders } from './share-leaders.ts';
+
+export interface ReceiveLimits extends Demand {
+  /** Exceeded only by the first record. */
+  readonly maxBytes: number;
+  readonly waitMs: number;
+  /** Set by a worker that may get a suspect from another broker. */
+  readonly skipSuspects?: boolean | undefined;
+}
+
+export interface ReceivedPartition extends PartitionId {
+  readonly failure?: Failure;
+  /** They may contain records that were not acquired. */
+  readonly batches: readonly Buffer[];
+  readonly acquired: readonly AcquiredRange[];
+  readonly isSuspect?: boolean;
+}
+
+interface Dependencies {
+  readonly clock: Clock;
+  readonly admission: Admission;
+  readonly shareLeaders: ShareLeaders;
+}
+
+interface Reservation {
+  readonly leader: ShareLeader;
+  readonly offsets: readonly Offset[];
+  content?: { readonly batches: Buffer[]; readonly found: Offset[]; readonly missing: Offset[] };
+  failure?: Failure | undefined;
+}
+
+/** Even a receive that does not want to wait gives a partition this long to find its ready records. */
+const catchUpMs = 1_000;
+const catchUpPollMs = 10;
+
+export class DelayedReceive {
+  readonly #leaders: readonly ShareLeader[];
+  readonly #limits: ReceiveLimits;
+  readonly #context: RequestContext;
+  readonly #dependencies: Dependencies;
+  readonly #reservations: Reservation[] = [];
+  #isCancelled = false;
+  #isSuspect = false;
+  #wake: (() => void) | undefined;
+
+  constructor(
+    leaders: readonly ShareLeader[],
+    limits: ReceiveLimits,
+    context: RequestContext,
+    dependencies: Dependencies,
+  ) {
+    this.#leaders = leaders;
+    this.#limits = limits;
+    this.#context = context;
+    this.#dependencies = dependencies;
+  }
+
+  /** Resolves to the partitions with records or a failure. `denialOf` is asked after the wait. */
+  async run(denialOf: (leader: ShareLeader) => Failure | undefined): Promise<ReceivedPartition[]> {
+    try {
+      if (!this.#tryReserve()) await this.#wait();
+      await Promise.all(
+        this.#reservations.map((each) => this.#attempt(each, each.leader.commit())),
+      );
+      await this.#read();
+      this.#context.signal.throwIfAborted();
+      if (this.#isCancelled) return [];
+      return this.#reservations.flatMap((each) => this.#acquire(each, denialOf(each.leader)) ?? []);
+    } finally {
+      for (const { leader, offsets } of this.#reservations)
+        if (!leader.isClosed) leader.update((share) => share.cancel(offsets));
+    }
+  }
+
+  /** Makes `run` return nothing. */
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#wake?.();
+  }
+
+  get #isDone(): boolean {
+    return this.#isCancelled || this.#reservations.length > 0;
+  }
+
+  /** Leaders offer records to one waiter after another, so a single record wakes a single worker. */
+  async #wait(): Promise<void> {
+    const { clock } = this.#dependencies;
+    const startMs = clock.now();
+    const offer = (): void => {
+      if (this.#isDone || !this.#tryReserve()) return;
+      this.#wake?.();
+    };
+    const subscribe = (wake: () => void): undefined => {
+      this.#wake = wake;
+    };
+    const options = { clock, subscribe, signal: this.#context.signal };
+    const unwatchers = this.#leaders.map((leader) => leader.watch(offer));
+    try {
+      await waitUntil(() => this.#isDone, {
+        ...options,
+        deadlineMs: startMs + this.#limits.waitMs,
+      });
+      await waitUntil(
+        () => this.#isDone || !this.#leaders.some(({ isCatchingUp }) => isCatchingUp),
+        {
+          ...options,
+          deadlineMs: Math.min(startMs + catchUpMs, responseDeadline(this.#context, clock)),
+          pollMs: catchUpPollMs,
+        },
+      );
+    } finally {
+      for (const unwatch of unwatchers) unwatch();
+    }
+  }
+
+  #tryReserve(): boolean {
+    const { memberId } = this.#limits;
+
+    const reserve = (leader: ShareLeader, choose: (share: SharePartition) => Offset[]): number => {
+      const offsets = leader.update(choose);
+      if (offsets.length > 0) this.#reservations.push({ leader, offsets });
+      return offsets.length;
+    };
+    const skipsSuspects =
+      this.#limits.skipSuspects || this.#leaders.some(({ share }) => share?.holdsSuspect(memberId));
+    this.#isSuspect =
+      !skipsSuspects &&
+      this.#leaders.some(
+        (leader) =>
+          leader.offers('suspects') &&
+          reserve(leader, (share) => share.reserveSuspect(memberId)) > 0,
+      );
+    if (this.#isSuspect) return true;
+    let { maxRecords } = this.#limits;
+    for (const leader of this.#leaders) {
+      const { failure } = leader;
+      if (maxRecords > 0 && leader.offers('ready'))
+        maxRecords -= reserve(leader, (share) => share.reserve({ ...this.#limits, maxRecords }));
+      else if (failure !== undefined)
+        this.#reservations.push({
+          leader,
+          offsets: [],
+          failure: this.#dependencies.shareLeaders.explain(leader, failure),
+        });
+    }
+    return this.#isDone;
+  }
+
+  async #read(): Promise<void> {
+    const budget = this.#dependencies.admission.unsentReads;
+    const account = budget.open(this.#context.connection);
+    for (const reservation of this.#reservations) {
+      const { leader, offsets, failure } = reservation;
+      const freeBytes = this.#limits.maxBytes - account.used;
+      if (failure !== undefined || freeBytes <= 0 || !mayRead(budget, account)) continue;
+      const reading = leader.source
+        .select(offsets, freeBytes)
+        .then(({ selected, found, missing }) => {
+          const batches = selected.map(({ batch, indexes }) => batch.slice(indexes));
+          if (account.used > 0 && totalLength(batches) > freeBytes) return;
+          account.charge(totalLength(batches));
+          reservation.content = { batches, found, missing };
+        });
+      await this.#attempt(reservation, reading);
+    }
+    account.close();
+  }
+
+  async #attempt(reservation: Reservation, work: Promise<void>): Promise<void> {
+    await work.catch((caught: unknown) => {
+      reservation.failure ??= this.#dependencies.shareLeaders.explain(reservation.leader, caught);
+    });
+  }
+
+  #acquire(
+    { leader, content, failure }: Reservation,
+    denial: Failure | undefined,
+  ): ReceivedPartition | undefined {
+    const { topicId, partition } = leader.id;
+    const refusal = denial ?? failure;
+    if (refusal !== undefined) return failedReceive(leader.id, refusal);
+    if (content === undefined || leader.isClosed) return undefined;
+    const acquired = leader.update((share) => {
+      share.discard(content.missing);
+      return share.acquire(content.found);
+    });
+    return acquired.length === 0
+      ? undefined
+      : { topicId, partition, batches: content.batches, acquired, isSuspect: this.#isSuspect };
+  }
+}
+
+export function failedReceive(
+  { topicId, partition }: PartitionId,
+  failure: Failure,
+): ReceivedPartition {
+  return { topicId, partition, failure, batches: [], acquired: [] };
+}

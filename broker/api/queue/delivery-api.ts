@@ -1,0 +1,292 @@
+/**
+ * Receiving and acknowledging the records of queues. Both need the right to read the queue, as a
+ * group, and the topic. As in Kafka, a leader does not check that the worker is a member.
+ */
+
+import type { QueueImage } from '../../../proto/metadata/image.ts';
+import { totalLength } from '../../../proto/model/buffer-retention.ts';
+import type { Acknowledgement, RefusedRange } from '../../../proto/model/delivery.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Random } from '../../../proto/runtime/random.ts';
+import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
+import type { Acknowledger } from '../../coordinator/queue/core/share-partition.ts';
+import { shareKey } from '../../coordinator/queue/core/share-store.ts';
+import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
+import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
+import { Admission, checkClientName } from '../admission.ts';
+import type { ControllerGateway } from '../controller-gateway.ts';
+import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
+import type { MetadataSource } from '../metadata-source.ts';
+import {
+  bareResultBytes,
+  errorToFailure,
+  type Failure,
+  failureToError,
+  type RequestContext,
+  responseDeadline,
+} from '../request.ts';
+import { authorizeTransaction } from '../transaction/transaction-api.ts';
+import {
+  DelayedReceive,
+  failedReceive,
+  type ReceivedPartition,
+  type ReceiveLimits,
+} from './delayed-receive.ts';
+import { authorizeQueue, findQueue } from './queue-metadata.ts';
+import { ShareLeader } from './share-leader.ts';
+import { ShareLeaders } from './share-leaders.ts';
+
+export interface QueueWorker {
+  readonly queue: string;
+  readonly memberId: string;
+}
+
+export interface ReceiveRequest extends QueueWorker, ReceiveLimits {
+  readonly partitions: readonly PartitionId[];
+}
+
+export interface ReceiveResult {
+  /** Only the partitions with records or a failure. */
+  readonly partitions: readonly ReceivedPartition[];
+  readonly lockMs: number;
+  readonly maxAttempts: number;
+}
+
+interface PartitionAcknowledgements extends PartitionId {
+  readonly acknowledgements: readonly Acknowledgement[];
+}
+
+export interface AcknowledgeRequest extends QueueWorker, Acknowledger {
+  readonly partitions: readonly PartitionAcknowledgements[];
+  readonly transaction?: TransactionRef | undefined;
+}
+
+export interface AcknowledgedPartition {
+  readonly failure?: Failure;
+  readonly refused: readonly RefusedRange[];
+}
+
+interface DeliveryApiOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly admission: Admission;
+  readonly metadata: MetadataSource;
+  readonly controller: ControllerGateway;
+  readonly transactions: TransactionCoordinator;
+  readonly shareLeaders: ShareLeaders;
+}
+
+const maxReceivedRecords = 20_000;
+/** Leaves space in the response for the acquired ranges. */
+const maxReceivedBytes = 3 * 1024 * 1024;
+/** Each offset costs a lookup, whether or not the worker holds it. */
+const maxAcknowledgedOffsets = 200_000;
+const maxReasonLength = 256;
+
+export class DeliveryApi {
+  readonly #options: DeliveryApiOptions;
+  readonly #receives = new Map<DelayedReceive, QueueWorker>();
+
+  constructor(options: DeliveryApiOptions) {
+    this.#options = options;
+  }
+
+  /** Long-polls for records and acquires them. */
+  async receive(context: RequestContext, request: ReceiveRequest): Promise<ReceiveResult> {
+    const { admission, clock } = this.#options;
+    const { principal } = context;
+    const queue =
+      this.#authorize(request, context) ?? (await findQueue(this.#options, context, request.queue));
+    const quota = admission.quotas.fetch;
+    const deadlineMs = Math.min(
+      clock.now() + Math.min(request.waitMs, maxFetchWaitMs),
+      responseDeadline(context, clock),
+    );
+    const isWithinQuota =
+      quota.delayMs(principal) === 0 ||
+      (await quota.wait(context, bareResultBytes * request.partitions.length, deadlineMs));
+    const limited = {
+      ...request,
+      maxRecords: Math.min(request.maxRecords, maxReceivedRecords),
+      maxBytes: Math.max(
+        1,
+        Math.min(request.maxBytes, maxReceivedBytes, quota.bytesPerSecond(principal)),
+      ),
+      waitMs: deadlineMs - clock.now(),
+    };
+    const partitions =
+      isWithinQuota && limited.maxRecords > 0 ? await this.#receive(queue, limited, context) : [];
+    for (const { batches } of partitions) quota.charge(principal, totalLength(batches));
+    const { lockMs, attempts } = (this.#options.metadata.image.queues.get(queue.name) ?? queue)
+      .settings;
+    return { partitions, lockMs, maxAttempts: attempts };
+  }
+
+  /**
+   * Resolves once the result is replicated, with one entry per partition. Outside a transaction it takes
+   * effect synchronously, so a receive that starts in the same tick shares its state write.
+   */
+  async acknowledge(
+    context: RequestContext,
+    request: AcknowledgeRequest,
+  ): Promise<{ readonly partitions: AcknowledgedPartition[]; readonly lockMs: number }> {
+    const known = this.#authorize(request, context);
+    const { transaction } = request;
+    if (transaction !== undefined)
+      authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
+    checkOffsetTotal(request);
+    const queue = known ?? (await findQueue(this.#options, context, request.queue));
+    const results = request.partitions.map(async (partition) => {
+      const leader = this.#open(queue, partition, context);
+      if (!(leader instanceof ShareLeader)) return { failure: leader, refused: [] };
+      return this.#acknowledge(leader, request, partition.acknowledgements).catch(
+        (caught: unknown) => ({ failure: errorToFailure(caught), refused: [] }),
+      );
+    });
+    return { partitions: await Promise.all(results), lockMs: queue.settings.lockMs };
+  }
+
+  /** Ends a worker's waiting receives, and releases everything that it holds on this broker. */
+  async releaseWorker(context: RequestContext, worker: QueueWorker): Promise<void> {
+    const queue = this.#authorize(worker, context);
+    for (const [receive, { queue: name, memberId }] of this.#receives)
+      if (name === worker.queue && memberId === worker.memberId) receive.cancel();
+    for (const leader of this.#options.shareLeaders.all())
+      if (leader.id.queueId === queue?.queueId && leader.share !== undefined)
+        leader.update((share) => share.releaseWorker(worker.memberId));
+  }
+
+  async #receive(
+    queue: QueueImage,
+    request: ReceiveRequest,
+    context: RequestContext,
+  ): Promise<ReceivedPartition[]> {
+    const { admission, random } = this.#options;
+    const failed: ReceivedPartition[] = [];
+    const opened = new Set<ShareLeader>();
+    for (const partition of request.partitions) {
+      const leader = this.#open(queue, partition, context);
+      if (leader instanceof ShareLeader) opened.add(leader);
+      else failed.push(failedReceive(partition, leader));
+    }
+    // A random first partition keeps a busy one from starving the rest.
+    const leaders = [...opened];
+    const rotated = leaders.splice(random.below(Math.max(1, leaders.length))).concat(leaders);
+    const receive = new DelayedReceive(
+      rotated,
+      failed.length > 0 ? { ...request, waitMs: 0 } : request,
+      context,
+      this.#options,
+    );
+    this.#receives.set(receive, request);
+    try {
+      // The rights may have been revoked during the wait.
+      const denialOf = ({ ref }: ShareLeader) =>
+        admission.denial(context, 'read', { kind: 'group', name: queue.name }) ??
+        admission.topicDenial(context, 'read', ref);
+      return [...(await receive.run(denialOf)), ...failed];
+    } finally {
+      this.#receives.delete(receive);
+    }
+  }
+
+  async #acknowledge(
+    leader: ShareLeader,
+    sender: AcknowledgeRequest,
+    sent: readonly Acknowledgement[],
+  ): Promise<AcknowledgedPartition> {
+    const { shareLeaders, transactions } = this.#options;
+    const { transaction } = sender;
+    const acknowledgements = validateAcknowledgements(sent, transaction !== undefined);
+    if (leader.share === undefined)
+      await leader.loaded().catch((caught: unknown) => {
+        throw failureToError(shareLeaders.explain(leader, caught));
+      });
+    if (transaction !== undefined) {
+      const participant = { kind: 'queue', key: shareKey(leader.id) } as const;
+      // The last check and the change are in one tick, so no marker can come between them.
+      while (!transactions.guard.admits(participant, transaction))
+        await transactions.guard.verify(participant, transaction);
+      checkNoEarlierTransaction(leader, transaction);
+    }
+    try {
+      const refused = leader.update((share) => share.acknowledge(sender, acknowledgements));
+      await leader.commit();
+      return { refused };
+    } catch (caught) {
+      return {
+        failure: { ...shareLeaders.explain(leader, caught), maybeWritten: true },
+        refused: [],
+      };
+    }
+  }
+
+  /** Returns the queue, if this broker knows it. */
+  #authorize({ queue, memberId }: QueueWorker, context: RequestContext): QueueImage | undefined {
+    authorizeQueue(this.#options, context, 'read', queue);
+    checkClientName('member ID', memberId, 1);
+    return this.#options.metadata.image.queues.get(queue);
+  }
+
+  #open(queue: QueueImage, partition: PartitionId, context: RequestContext): ShareLeader | Failure {
+    const { admission, shareLeaders } = this.#options;
+    return (
+      admission.topicDenial(context, 'read', { topicId: partition.topicId, topic: '' }) ??
+      shareLeaders.open(queue, partition)
+    );
+  }
+}
+
+function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {
+  const total = partitions
+    .flatMap(({ acknowledgements }) => acknowledgements)
+    .reduce(
+      (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset) + 1,
+      0,
+    );
+  if (total > maxAcknowledgedOffsets)
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `the request acknowledges ${total} offsets; the limit is ${maxAcknowledgedOffsets}`,
+    );
+}
+
+/** Also truncates the reasons. They are copied, because a substring retains its whole source. */
+function validateAcknowledgements(
+  acknowledgements: readonly Acknowledgement[],
+  isTransactional: boolean,
+): Acknowledgement[] {
+  return acknowledgements.map((ack, index) => {
+    const { firstOffset, lastOffset, disposition, reason = '' } = ack;
+    if (lastOffset < firstOffset || firstOffset <= (acknowledgements[index - 1]?.lastOffset ?? -1))
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `offsets ${firstOffset} to ${lastOffset} are out of order; acknowledgements must ascend without overlap`,
+      );
+    if (isTransactional && disposition !== 'accept')
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `a transaction can only accept records, not ${disposition} them`,
+      );
+    return reason.length <= maxReasonLength
+      ? ack
+      : { ...ack, reason: Buffer.from(reason.slice(0, maxReasonLength)).toString() };
+  });
+}
+
+/** Records of a hanging transaction must not take on the outcome of the producer's next one. */
+function checkNoEarlierTransaction(
+  { share }: ShareLeader,
+  { producerId, producerEpoch }: TransactionRef,
+): void {
+  if (
+    share
+      ?.transactions()
+      .some((staged) => staged.producerId === producerId && staged.producerEpoch !== producerEpoch)
+  )
+    throw new HighwaterError(
+      'CONCURRENT_TRANSACTIONS',
+      "the producer's previous transaction still holds records of this queue",
+    );
+}

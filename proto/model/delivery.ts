@@ -1,0 +1,46 @@
+/** The terms of queue delivery that clients and brokers share. */
+
+import type { Offset } from './offset.ts';
+
+/** The header with a record's due time, in epoch milliseconds as decimal text. */
+export const deliverAtHeader = 'highwater.deliver-at';
+
+/** Begins the names of the headers that say where a dead letter came from, and why. */
+export const deadLetterHeaderPrefix = 'highwater.dead-letter.';
+
+/**
+ * What becomes of an acquired record.
+ *
+ * - `accept` finishes it.
+ * - `release` retries it after the backoff, unless that was its last attempt.
+ * - `reject` makes it a dead letter.
+ * - `renew` restarts its lock.
+ * - `return` makes it ready at once, without counting the attempt.
+ */
+export type Disposition = 'accept' | 'release' | 'reject' | 'renew' | 'return';
+
+/** Consecutive offsets, including both ends. */
+export interface OffsetRange {
+  readonly firstOffset: Offset;
+  readonly lastOffset: Offset;
+}
+
+export interface AcquiredRange extends OffsetRange {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+}
+
+export interface Acknowledgement extends OffsetRange {
+  readonly disposition: Disposition;
+  /** Unless 0, only this delivery is meant, and not a later one to the same worker. */
+  readonly attempt?: number;
+  /** For a release: replaces the queue's backoff. */
+  readonly delayMs?: number | undefined;
+  /** For a release or rejection: goes into the dead letter. */
+  readonly reason?: string;
+}
+
+/** Records that a worker acknowledged but did not hold. */
+export interface RefusedRange extends OffsetRange {
+  readonly code: 'RECORD_FINISHED' | 'RECORD_NOT_ACQUIRED';
+}
