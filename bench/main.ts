@@ -11,6 +11,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   locks: async () => (await import('./locks/bench.ts')).locksBench,
   partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,
   produce: async () => (await import('./produce/bench.ts')).produceBench,
+  queues: async () => (await import('./queues/bench.ts')).queuesBench,
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
   sustained: async () => (await import('./sustained/bench.ts')).sustainedBench,
   validation: async () => (await import('./validation/bench.ts')).validationBench,

@@ -31,6 +31,7 @@ import { LockRouter } from './lock/lock-router.ts';
 import { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import { Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
+import { QueueWorker, type QueueWorkerOptions } from './queue/queue-worker.ts';
 import { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
@@ -76,8 +77,8 @@ const freshMetadataTimeoutMs = 3_500;
  */
 export class Client implements AsyncDisposable {
   /**
-   * Manages topics, brokers, leaders, replicas, voters and feature levels, and reads cluster
-   * events.
+   * Manages topics, queues, brokers, leaders, replicas, voters and feature levels, and reads
+   * cluster events.
    */
   readonly admin: Admin;
   /** Lists, describes, resets and deletes consumer groups. */
@@ -196,6 +197,21 @@ export class Client implements AsyncDisposable {
     return this.#track((onClosed) => new Consumer(this.#context, options, onClosed));
   }
 
+  /**
+   * Creates a worker for a queue, which joins when it is run or iterated.
+   *
+   * @example
+   * await hw.admin.createQueue({ name: 'mail', topics: ['emails'] });
+   * await hw.queue('mail').run((job) => deliver(job.text()), { concurrency: 32 });
+   */
+  queue<T extends string | Topic = string>(
+    name: string,
+    options: QueueWorkerOptions<T> = {},
+  ): QueueWorker<RecordOf<T>> {
+    this.#checkOpen();
+    return this.#track((onClosed) => new QueueWorker(this.#context, name, options, onClosed));
+  }
+
   /** Creates a reader, which reads a topic without a consumer group. */
   reader<T extends string | Topic = string>(options: ReaderOptions<T>): Reader<RecordOf<T>> {
     this.#checkOpen();
@@ -241,7 +257,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client's consumers, producers, readers and connections, within their close timeouts.
+   * Closes the client's consumers, queue workers, producers, readers and connections, within their
+   * close timeouts.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -254,8 +271,10 @@ export class Client implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    // Consumers close first: their running handlers may still use or create producers and readers.
-    const consumers = [...this.#resources].filter((resource) => resource instanceof Consumer);
+    // Consumers and workers close first: their handlers may still use or create producers and readers.
+    const consumers = [...this.#resources].filter(
+      (resource) => resource instanceof Consumer || resource instanceof QueueWorker,
+    );
     await Promise.all(consumers.map((resource) => resource.close()));
     this.#isClosed = true;
     await Promise.all(Array.from(this.#resources, (resource) => resource.close()));

@@ -1,10 +1,11 @@
 /** Classifies failures, and combines those of individual attempts into the error a caller sees. */
+import { inspect } from 'node:util';
 import type { Failure } from '../proto/generated/highwater/v1/common.ts';
 import { asMaybeWritten, HighwaterError, isErrorCode } from '../proto/model/errors.ts';
 
 /**
  * Thrown by a handler to skip its remaining retries. The record goes straight to the dead-letter
- * topic or, if there is none, ends the run.
+ * topic. If there is none, a consumer ends its run, and a queue only counts the job as dead.
  */
 export class NonRetriableError extends Error {
   override name = 'NonRetriableError';
@@ -56,4 +57,33 @@ export function failureToError(failure: Failure): HighwaterError {
     facts: { ...facts, code: failure.code },
     outcome,
   });
+}
+
+/** Limits the cause chain, which may be circular. */
+const maxCauses = 5;
+
+/** Describes an error with its causes, since wrappers such as "fetch failed" say little alone. */
+export function describeError(error: unknown): string {
+  const texts: string[] = [];
+  let next = error;
+  while (next instanceof Error && texts.length < maxCauses) {
+    texts.push(`${next.name}: ${next.message}`);
+    // The first error of an AggregateError (one per address of a host, for example) is enough.
+    next = next.cause ?? (next instanceof AggregateError ? next.errors[0] : undefined);
+  }
+  if (texts.length === 0) texts.push(typeof error === 'string' ? error : inspect(error));
+  return texts.join('; cause: ');
+}
+
+/** Errors that are not marked retriable, but after which a member can try again. */
+const transientCodes: ReadonlySet<string> = new Set([
+  'CLOSED',
+  'CANCELLED',
+  'INTERNAL',
+  'UNKNOWN_GROUP',
+]);
+
+/** Whether a member of a group or queue should keep trying after this error. */
+export function isTransient(error: HighwaterError): boolean {
+  return error.retriable || transientCodes.has(error.code);
 }

@@ -14,6 +14,7 @@ export {
 export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
 export type { LockGuard } from '../proto/model/locks.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
+export type { QueueSettings } from '../proto/model/queue-settings.ts';
 export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
 export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
@@ -120,6 +121,24 @@ export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/pro
 export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/producer-record.ts';
 export type { Receipt } from './producer/receipt.ts';
 export type { Transaction, TransactionalConsumer } from './producer/transaction.ts';
+export type { Job, JobControls, JobRetryOptions } from './queue/job.ts';
+export type {
+  JobCounts,
+  QueueAdmin,
+  QueueInfo,
+  QueuePartitionInfo,
+  QueueSpec,
+  QueueSummary,
+  QueueWorkerInfo,
+} from './queue/queue-admin.ts';
+export type { QueueConfig } from './queue/queue-config.ts';
+export type {
+  JobHandler,
+  QueueRunOptions,
+  QueueWorker,
+  QueueWorkerOptions,
+} from './queue/queue-worker.ts';
+export type { RedriveOptions, RedriveResult } from './queue/redrive.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { Isolation, ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';

@@ -29,6 +29,8 @@ export interface Tracing {
   propagate(record: ProducerRecord): ProducerRecord;
   /** Runs `handle` in an active span that continues the record's trace. */
   process(group: string, record: ReadRecord, handle: () => Promise<void> | void): Promise<void>;
+  /** Starts a span that continues the record's trace, and returns the function that ends it. */
+  startProcess(group: string, record: ReadRecord): () => void;
   /** Gives each record a span that lasts until the loop continues or exits. */
   processLoop(group: string, records: AsyncIterator<ReadRecord>): AsyncIterator<ReadRecord>;
 }
@@ -104,6 +106,11 @@ class OtelTracing implements Tracing {
   process(group: string, record: ReadRecord, handle: () => Promise<void> | void): Promise<void> {
     const { span, context } = this.#startProcess(group, record);
     return endAfter(this.#api, span, () => this.#api.context.with(context, handle));
+  }
+
+  startProcess(group: string, record: ReadRecord): () => void {
+    const { span } = this.#startProcess(group, record);
+    return () => span.end();
   }
 
   processLoop(group: string, records: AsyncIterator<ReadRecord>): AsyncIterator<ReadRecord> {

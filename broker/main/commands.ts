@@ -124,6 +124,41 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/access.ts')).quotaDeleteCommand,
   },
   {
+    name: 'queue create',
+    summary: 'Create a job queue on existing topics.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueCreateCommand,
+  },
+  {
+    name: 'queue list',
+    summary: 'List queues with their ready, in-flight, delayed and dead jobs.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueListCommand,
+  },
+  {
+    name: 'queue describe',
+    summary: 'Show the partitions, workers or settings of a queue.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueDescribeCommand,
+  },
+  {
+    name: 'queue alter',
+    summary: 'Change the settings of a queue.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueAlterCommand,
+  },
+  {
+    name: 'queue redrive',
+    summary: 'Send dead letters back to their queue.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueRedriveCommand,
+  },
+  {
+    name: 'queue reset',
+    summary: 'Restart a queue at another position, to replay or discard jobs.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueResetCommand,
+  },
+  {
+    name: 'queue delete',
+    summary: 'Delete a queue, but not its topics.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueDeleteCommand,
+  },
+  {
     name: 'transaction list',
     summary: 'List transactional IDs and the state of their transactions.',
     load: async () =>

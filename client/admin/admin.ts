@@ -1,4 +1,5 @@
 import type { ClientContext } from '../client-context.ts';
+import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
 import {
   type AclAdmin,
   createAclAdmin,
@@ -46,7 +47,7 @@ import {
 } from './topic-admin.ts';
 
 /**
- * Topic and cluster administration, available as `client.admin`. Consumer groups are managed
+ * Topic, queue and cluster administration, available as `client.admin`. Consumer groups are managed
  * through {@link GroupAdmin}.
  *
  * Calls retry transient errors until their timeout, and a retried change is applied only once.
@@ -58,7 +59,7 @@ import {
  * const { partitions } = await client.admin.describeTopic('orders');
  * ```
  */
-export interface Admin {
+export interface Admin extends QueueAdmin {
   /** Manages what each principal may do. */
   readonly acls: AclAdmin;
   /** Manages the users that sign in with a password. */
@@ -194,6 +195,7 @@ export function createAdmin(context: ClientContext): Admin {
   const topics = new TopicAdmin(calls, metadata);
   const cluster = new ClusterAdmin(calls, metadata);
   return {
+    ...createQueueAdmin(context),
     acls: createAclAdmin(calls),
     users: createUserAdmin(calls),
     quotas: createQuotaAdmin(calls),

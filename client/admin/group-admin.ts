@@ -194,7 +194,7 @@ export class GroupAdmin {
    */
   describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
     const { clock } = this.#context.runtime;
-    return this.#withCoordinator(group, limits, async (coordinator, ms, signal) => {
+    return withGroupCoordinator(this.#context, group, limits, async (coordinator, ms, signal) => {
       const bounds = { clock, deadlineMs: clock.now() + ms, signal };
       const response = await coordinator.call(groupService.describeGroup, { group }, ms);
       return toGroupInfo(response, await completeLags(this.#context, response.lags, bounds));
@@ -205,7 +205,7 @@ export class GroupAdmin {
   async delete(group: string, limits: CallLimits = {}): Promise<void> {
     const request = { group, requestId: this.#context.calls.requestId() };
     try {
-      await this.#withCoordinator(group, limits, (coordinator, ms) =>
+      await withGroupCoordinator(this.#context, group, limits, (coordinator, ms) =>
         coordinator.call(groupService.deleteGroup, request, ms),
       );
     } catch (caught) {
@@ -221,7 +221,7 @@ export class GroupAdmin {
    * @returns The old and new offset of each partition.
    */
   reset(group: string, reset: GroupReset, limits: CallLimits = {}): Promise<GroupResetStep[]> {
-    return this.#withCoordinator(group, limits, (coordinator, timeoutMs, signal) =>
+    return withGroupCoordinator(this.#context, group, limits, (coordinator, timeoutMs, signal) =>
       resetGroup(this.#context, coordinator, { group, reset, timeoutMs, signal }),
     );
   }
@@ -263,24 +263,26 @@ export class GroupAdmin {
       stopListening();
     }
   }
+}
 
-  async #withCoordinator<Result>(
-    group: string,
-    limits: CallLimits,
-    run: (
-      coordinator: GroupCoordinatorClient,
-      timeoutMs: number,
-      signal: AbortSignal,
-    ) => Promise<Result>,
-  ): Promise<Result> {
-    const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
-      validateLimits(limits);
-    const coordinator = new GroupCoordinatorClient(this.#context, group, signal);
-    try {
-      return await run(coordinator, timeoutMs, signal);
-    } finally {
-      coordinator.close();
-    }
+/** Runs an admin operation with a connection to the coordinator of a group or queue. */
+export async function withGroupCoordinator<Result>(
+  context: ClientContext,
+  group: string,
+  limits: CallLimits,
+  run: (
+    coordinator: GroupCoordinatorClient,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ) => Promise<Result>,
+): Promise<Result> {
+  const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
+    validateLimits(limits);
+  const coordinator = new GroupCoordinatorClient(context, group, signal);
+  try {
+    return await run(coordinator, timeoutMs, signal);
+  } finally {
+    coordinator.close();
   }
 }
 
@@ -355,7 +357,7 @@ function toPartitionInfo(lag: GroupLag): GroupPartitionInfo {
   });
 }
 
-function partitionNames(topics: readonly TopicPartitions[]): string[] {
+export function partitionNames(topics: readonly TopicPartitions[]): string[] {
   return topics.flatMap(({ topic, partitions }) =>
     partitions.map((partition) => `${topic}/${partition}`),
   );
@@ -421,11 +423,11 @@ interface GroupResetRequest {
   readonly signal: AbortSignal;
 }
 
-async function resetGroup(
+/** Finds the offset that `reset.to` means in each of the selected partitions. */
+export async function resolveReset(
   context: ClientContext,
-  coordinator: GroupCoordinatorClient,
-  { group, reset, timeoutMs, signal }: GroupResetRequest,
-): Promise<GroupResetStep[]> {
+  { reset, timeoutMs, signal }: Omit<GroupResetRequest, 'group'>,
+) {
   rejectUnknownOptions(validateOptions(reset, 'reset'), resetOptionNames, 'reset');
   const { clock } = context.runtime;
   const deadlineMs = clock.now() + timeoutMs;
@@ -435,10 +437,21 @@ async function resetGroup(
   const positions = await Promise.all(
     selectPartitions(topic, reset.partition).map(async (number) => {
       const partition = partitionNumber(number);
-      const target = { context: context, topic, partition, signal, deadlineMs };
+      const target = { context, topic, partition, signal, deadlineMs };
       return { partition, start: await resolveStartInRange(target, reset.to) };
     }),
   );
+  return { topic, positions };
+}
+
+async function resetGroup(
+  context: ClientContext,
+  coordinator: GroupCoordinatorClient,
+  { group, reset, timeoutMs, signal }: GroupResetRequest,
+): Promise<GroupResetStep[]> {
+  const { clock } = context.runtime;
+  const deadlineMs = clock.now() + timeoutMs;
+  const { topic, positions } = await resolveReset(context, { reset, timeoutMs, signal });
   const request = { group, generation: 0, partitions: [], allowUnstable: true };
   const { offsets } = await coordinator.call(
     groupService.fetchOffsets,

@@ -11,7 +11,7 @@ import {
   commandClock,
   UsageError,
 } from './command.ts';
-import { parseQuantity } from './units.ts';
+import { parseQuantity, toBaseUnit } from './units.ts';
 
 /** Options accepted by every command. */
 export const commonOptions: readonly CommandOption[] = [
@@ -125,6 +125,13 @@ export function integerOption(
 ): number | undefined {
   const text = context.option(name);
   return text === undefined ? undefined : parseInteger(text, `--${name}`, min);
+}
+
+/** Returns a duration such as `30s` in milliseconds, or undefined if the option is not set. */
+export function durationOption(context: CommandContext, name: string): number | undefined {
+  const text = context.option(name);
+  const label = `--${name}`;
+  return text === undefined ? undefined : parseInteger(toBaseUnit(text, 'ms', label), label, 0);
 }
 
 /** Returns an option that must be one of `choices`, or undefined if it is not set. */

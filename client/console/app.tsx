@@ -10,6 +10,7 @@ import { GroupPage, GroupsPage } from './pages/groups.tsx';
 import { LockPage, LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PartitionPage } from './pages/partition.tsx';
+import { QueuePage, QueuesPage } from './pages/queues.tsx';
 import { TimelinePage } from './pages/timeline.tsx';
 import { TopicPage } from './pages/topic.tsx';
 import { TopicsPage } from './pages/topics.tsx';
@@ -30,6 +31,7 @@ const sections = [
     kinds: ['groups'],
     icon: 'M8 3h6v5H8zM2 15h6v4H2zM14 15h6v4h-6zM11 8v3M5 15v-4h12v4',
   },
+  { label: 'Queues', kinds: ['queues'], icon: 'M3 5v12M7 5v12M11 5v12M14 11h6M17 8l3 3-3 3' },
   {
     label: 'Transactions',
     kinds: ['transactions'],
@@ -68,6 +70,8 @@ function RoutedPage() {
       return <PartitionPage topic={name} partition={Number(detail)} />;
     case 'groups':
       return name === '' ? <GroupsPage /> : <GroupPage group={name} />;
+    case 'queues':
+      return name === '' ? <QueuesPage /> : <QueuePage name={name} />;
     case 'transactions':
       return name === '' ? <TransactionsPage /> : <TransactionPage id={name} />;
     case 'locks':

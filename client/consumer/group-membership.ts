@@ -24,6 +24,7 @@ import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
+import { isTransient } from '../errors.ts';
 import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
 import type { GroupCoordinatorClient } from './group-coordinator-client.ts';
@@ -49,13 +50,6 @@ const heartbeatTimeoutMs = { min: 2_500, max: 20_000 };
 const leaveMessage: MemberMessage = { message: { kind: 'leave', value: {} } };
 /** The minimum time allowed for each step of leaving, even past the close deadline. */
 const leaveTimeoutMs = 1_000;
-/** Errors that are not marked retriable, but after which the member can rejoin. */
-const transientCodes: ReadonlySet<string> = new Set([
-  'CLOSED',
-  'CANCELLED',
-  'INTERNAL',
-  'UNKNOWN_GROUP',
-]);
 
 interface MemberConnection {
   readonly channel: RpcChannel;
@@ -362,10 +356,6 @@ export class GroupMembership {
     this.#hasSession = false;
     this.#listener.onLost();
   }
-}
-
-function isTransient(error: HighwaterError): boolean {
-  return error.retriable || transientCodes.has(error.code);
 }
 
 /** Resolves with the stream's error, or undefined if the member has left. */

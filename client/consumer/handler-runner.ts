@@ -3,13 +3,12 @@
  * letters.
  */
 
-import { inspect } from 'node:util';
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { ClientContext } from '../client-context.ts';
 import { stallMs } from '../client-log.ts';
-import { isRetriable } from '../errors.ts';
+import { describeError, isRetriable } from '../errors.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { Producer } from '../producer/producer.ts';
 import type { ProducerRecord } from '../producer/producer-record.ts';
@@ -375,8 +374,6 @@ const headerPrefix = 'highwater.dead-letter.';
 const maxErrorLength = 4_096;
 /** The message length in the brief variant, which omits the stack trace. */
 const maxBriefErrorLength = 100;
-/** Limits the cause chain, which may be circular. */
-const maxCauses = 5;
 
 /**
  * Builds dead-letter copies of a record with full, brief and no error headers. They are tried in
@@ -416,17 +413,4 @@ function buildDeadLetters(
 
 function prefixHeader([name, value]: readonly [string, string]): [string, string] {
   return [`${headerPrefix}${name}`, value];
-}
-
-/** Describes an error with its causes, since wrappers such as "fetch failed" say little alone. */
-function describeError(error: unknown): string {
-  const texts: string[] = [];
-  let next = error;
-  while (next instanceof Error && texts.length < maxCauses) {
-    texts.push(`${next.name}: ${next.message}`);
-    // The first error of an AggregateError (one per address of a host, for example) is enough.
-    next = next.cause ?? (next instanceof AggregateError ? next.errors[0] : undefined);
-  }
-  if (texts.length === 0) texts.push(typeof error === 'string' ? error : inspect(error));
-  return texts.join('; cause: ');
 }

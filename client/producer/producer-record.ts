@@ -1,7 +1,8 @@
 /** Records and send options as users pass them, and their validation. */
 
-import { isUint8Array } from 'node:util/types';
+import { isDate, isUint8Array } from 'node:util/types';
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
+import { deliverAtHeader } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import {
@@ -49,6 +50,12 @@ export interface ProducerRecord {
    * @defaultValue the time of the call
    */
   readonly timestamp?: number;
+  /**
+   * The earliest time at which a queue delivers the record, as a date or in milliseconds since the
+   * Unix epoch. Consumers, readers and queues without `delays` ignore it.
+   * @defaultValue no delay
+   */
+  readonly deliverAt?: Date | number;
 }
 
 type HeaderPair = readonly [name: string, value: RecordBytes];
@@ -97,6 +104,7 @@ const recordNames: Readonly<Record<keyof ProducerRecord, true>> = {
   headers: true,
   partition: true,
   timestamp: true,
+  deliverAt: true,
 };
 /** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
 const optionNames = {
@@ -161,6 +169,19 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
   if (timestamp !== undefined && !(Number.isSafeInteger(timestamp) && timestamp >= 0))
     return invalidRequest(`timestamp ${String(timestamp)}: expected whole milliseconds from 0`);
   return headers === undefined ? undefined : findHeadersError(headers);
+}
+
+/** Moves `deliverAt` into its header. An invalid record is left for the producer to reject. */
+export function encodeDeliveryTime(record: ProducerRecord): ProducerRecord {
+  if (record?.deliverAt === undefined || findRecordError(record) !== undefined) return record;
+  const { deliverAt, headers = [], ...rest } = record;
+  const dueMs = isDate(deliverAt) ? deliverAt.getTime() : deliverAt;
+  if (typeof dueMs !== 'number' || !(dueMs >= 0 && dueMs <= Number.MAX_SAFE_INTEGER))
+    throw invalidRequest(
+      `deliverAt ${formatValue(deliverAt)}: expected a Date or milliseconds since the Unix epoch`,
+    );
+  const others = headerPairs(headers).filter(([name]) => name !== deliverAtHeader);
+  return { ...rest, headers: [...others, [deliverAtHeader, String(Math.ceil(dueMs))]] };
 }
 
 function findHeadersError(headers: RecordHeaders): HighwaterError | undefined {

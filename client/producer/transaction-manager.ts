@@ -124,7 +124,7 @@ export class TransactionManager {
       throw asAborted(hasWritten ? await this.#abort(attempt.ref, cause) : cause);
     }
     if (hasWritten) await this.#commit(attempt);
-    for (const changes of staged) changes.onCommitted();
+    for (const changes of staged) changes.onCommitted?.();
     return result;
   }
 

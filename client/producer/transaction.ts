@@ -1,5 +1,6 @@
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { type JobControls, stageAck } from '../queue/job.ts';
 import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { RecordFor, Topic, TypedRecord } from '../typed/topic.ts';
 import { findUnknownOption, invalidRequest } from '../validation.ts';
@@ -14,7 +15,7 @@ export type TransactionWriter = Pick<Transaction, 'send' | 'sendBatch'>;
 export interface StagedChanges {
   /** Sends the changes to the broker that holds them until the transaction ends. */
   send(transaction: TransactionRef): Promise<void>;
-  onCommitted(): void;
+  onCommitted?(): void;
 }
 
 /** A {@link Consumer}, as far as {@link Transaction.commitOffset} needs it. */
@@ -81,6 +82,21 @@ export class Transaction {
       this.#onFailure(caught);
       throw caught;
     }
+  }
+
+  /**
+   * Acknowledges a queue's job if this transaction commits. If the worker has lost the job, the
+   * transaction aborts, so its records are written at most once per job.
+   *
+   * After an abort, {@link QueueWorker.run} retries the job. In a loop, call `job.retry()`.
+   */
+  ack(job: JobControls): void {
+    if (this.#isSealed) throw endedError();
+    const send = stageAck(job);
+    if (send !== undefined) return this.stage({ send });
+    const error = invalidRequest('ack: expected a job that a queue worker delivered');
+    this.#onFailure(error);
+    throw error;
   }
 
   /** @internal */

@@ -5,7 +5,7 @@ import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { RecordBytes } from '../../proto/records/record-writer.ts';
-import type { ProducerRecord } from '../producer/producer-record.ts';
+import { encodeDeliveryTime, type ProducerRecord } from '../producer/producer-record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
 import {
@@ -184,20 +184,21 @@ export function topicNameOf(topic: string | Topic): string {
   return topic instanceof Topic ? topic.name : topic;
 }
 
-/** Encodes a typed record. Anything else is left for the producer to validate. */
+/** Encodes typed keys and values, and `deliverAt`. Anything else is left for the producer to validate. */
 export function encodeRecord(record: {
   readonly topic: string | Topic;
   readonly key?: unknown;
   readonly value?: unknown;
 }): ProducerRecord {
   const topic = record?.topic;
-  if (typeof topic === 'string' || !(topic instanceof Topic)) return record as ProducerRecord;
-  return {
+  if (typeof topic === 'string' || !(topic instanceof Topic))
+    return encodeDeliveryTime(record as ProducerRecord);
+  return encodeDeliveryTime({
     ...record,
     topic: topic.name,
     key: encodePart(topic, 'key', topic.key, record.key ?? null),
     value: encodePart(topic, 'value', topic.value, record.value),
-  };
+  });
 }
 
 function encodePart({ name }: Topic, part: Part, codec: Codec, input: unknown): RecordBytes {

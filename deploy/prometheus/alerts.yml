@@ -93,6 +93,27 @@ groups:
           severity: warning
         annotations:
           summary: "A consumer group is more than five minutes behind. Run highwater group describe."
+      - alert: HighwaterQueueStalled
+        expr: (sum by (queue) (highwater_queue_records{state='ready'}) unless sum by (queue) (increase(highwater_queue_events_total{event='delivered'}[5m])) != 0) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A queue has ready jobs but delivers none. Run highwater queue describe --workers."
+      - alert: HighwaterQueueJobsDead
+        expr: sum by (queue) (increase(highwater_queue_events_total{event='dead'}[15m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs were rejected or ran out of attempts. Read the dead letters, fix the cause, and run highwater queue redrive."
+      - alert: HighwaterQueueJobsDropped
+        expr: sum by (queue) (increase(highwater_queue_events_total{event='dropped'}[15m])) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Jobs were deleted before they were finished. Raise the topic's retention or add workers."
       - alert: HighwaterDiskFillingUp
         expr: predict_linear(highwater_disk_free_bytes[1h], 4 * 3600) < 0
         for: 30m

@@ -7,6 +7,7 @@
  * - A row replaces the previous row for the same topic, partition or replica.
  */
 import type { Acl } from '../model/acls.ts';
+import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 
 /** The first message of each stream. */
@@ -344,4 +345,45 @@ export interface TransactionsResponse {
 export interface TransactionView extends TransactionRow {
   readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
   readonly groups: readonly string[];
+}
+
+/** The jobs of a queue or of one of its partitions. Unknown figures are absent. */
+export interface JobCountsView {
+  readonly ready?: number | undefined;
+  readonly inFlight?: number | undefined;
+  readonly delayed?: number | undefined;
+  readonly dead?: number | undefined;
+  readonly oldestAgeMs?: number | undefined;
+}
+
+export interface QueueRow extends JobCountsView {
+  readonly name: string;
+  readonly workerCount?: number;
+}
+
+/** The response of `/api/queues`: the first of `count` matching queues. */
+export interface QueuesResponse {
+  readonly count: number;
+  readonly queues: readonly QueueRow[];
+}
+
+/** The response of `/api/queue`. */
+export interface QueueView extends JobCountsView {
+  readonly name: string;
+  readonly settings: QueueSettings;
+  readonly workers: readonly {
+    readonly member: string;
+    readonly clientId: string;
+    readonly clientHost: string;
+    readonly assigned: readonly string[];
+  }[];
+  readonly partitions: readonly (JobCountsView & {
+    readonly topic: string;
+    readonly partition: number;
+  })[];
+}
+
+/** The response of `/api/actions/redrive-queue`. */
+export interface RedriveView {
+  readonly redriven: number;
 }

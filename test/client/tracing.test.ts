@@ -35,6 +35,25 @@ async function connectWithTopics(topics: readonly string[], tracing = true) {
 }
 
 describe('tracing', () => {
+  it("continues the sender's trace in a queue's loop and handler", async () => {
+    const spans = startSdk();
+    const hw = await connectWithTopics(['jobs']);
+    await hw.admin.createQueue({ name: 'mail', topics: ['jobs'] });
+    await hw.producer().send({ topic: 'jobs', value: 'x', deliverAt: 1 });
+    for await (const job of hw.queue('mail')) {
+      expect(String(job.header('highwater.deliver-at'))).toBe('1');
+      await job.retry({ afterMs: 0 });
+      break;
+    }
+    const worker = hw.queue('mail');
+    await worker.run(() => void worker.close());
+    const traceId = spans('send jobs')[0]?.spanContext().traceId;
+    expect(spans('process jobs').map((span) => span.spanContext().traceId)).toEqual([
+      traceId,
+      traceId,
+    ]);
+  });
+
   it('continues one trace from the sender through each attempt to the dead letter', async () => {
     const spans = startSdk();
     const hw = await connectWithTopics(['orders', 'failed']);

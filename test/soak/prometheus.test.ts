@@ -62,6 +62,7 @@ it('Prometheus accepts the metrics, fills every panel and alerts on a stalled gr
   await client.producer().send({ topic: 'orders', value: 'pen', timestamp: Date.now() - 600_000 });
   await client.groups.reset('stalled', { topic: 'orders', to: 'earliest' });
   await client.groups.reset('current', { topic: 'orders', to: 'latest' });
+  await client.admin.createQueue({ name: 'unattended', topics: ['orders'] });
   for (const address of cluster.dashboards) {
     const input = await (await fetch(`http://${address}/metrics`)).text();
     expect(spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })).toMatchObject({
@@ -75,6 +76,9 @@ it('Prometheus accepts the metrics, fills every panel and alerts on a stalled gr
   const firing = () =>
     query('ALERTS{alertname="HighwaterConsumerGroupLagging",alertstate="firing"}');
   await expect.poll(firing, patience).toMatchObject([{ group: 'stalled', topic: 'orders' }]);
+  await expect
+    .poll(() => query('ALERTS{alertname="HighwaterQueueStalled"}'), patience)
+    .toMatchObject([{ queue: 'unattended' }]);
   for (const [, panel = ''] of readProjectFile('deploy/grafana/dashboard.json').matchAll(
     /"expr": "(.*)"/g,
   ))

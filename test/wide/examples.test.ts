@@ -17,6 +17,15 @@ it.each([
     ],
   ],
   ['transactions.ts', ['aborted: Error: insufficient funds', 'alice paid 10', 'bob paid 3']],
+  [
+    'job-queue.ts',
+    [
+      'sent welcome on attempt 2',
+      'sent reminder on attempt 1',
+      'dead: NonRetriableError: no such template',
+      'sent invoice after a redrive',
+    ],
+  ],
   ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
   ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
   ['integrations/nestjs.ts', ['billed ann for 2 pen']],

@@ -6,7 +6,9 @@ import type {
   GroupView,
   LockClaimView,
   LockView,
+  QueueView,
   ReassignmentView,
+  RedriveView,
   SettingView,
   TransactionRow,
   TransactionView,
@@ -38,6 +40,13 @@ export interface ConsoleClient {
     ): Promise<void>;
     addPartitions(name: string, partitions: number, options: ConsoleCallOptions): Promise<void>;
     deleteTopic(name: string, options: ConsoleCallOptions): Promise<void>;
+    listQueues(options: ConsoleCallOptions): Promise<readonly { readonly name: string }[]>;
+    describeQueue(name: string, options: ConsoleCallOptions): Promise<QueueView>;
+    redriveQueue(
+      name: string,
+      redrive: { limit: number },
+      options: ConsoleCallOptions,
+    ): Promise<RedriveView>;
     drain(node: number, options: ConsoleCallOptions & { undo?: boolean }): Promise<unknown>;
   };
   readonly transactions: {

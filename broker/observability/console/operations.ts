@@ -16,6 +16,7 @@ import { quotaLimitNames } from '../../../proto/model/quotas.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleRecord } from './console-client.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
+import { listQueues } from './queue-pages.ts';
 import {
   deadLetterPrefix,
   deadLetterSource,
@@ -47,6 +48,8 @@ export const queries: Readonly<Record<string, Operation>> = {
   reassignments: ({ admin }, _fields, limits) => admin.reassignments(limits),
   group: async ({ groups }, fields, limits) =>
     toGroupView(await groups.describe(fields.required('group'), limits)),
+  queues: listQueues,
+  queue: ({ admin }, fields, limits) => admin.describeQueue(fields.required('name'), limits),
   transactions: listTransactions,
   transaction: ({ transactions }, fields, limits) =>
     transactions.describe(fields.required('id'), limits),
@@ -110,6 +113,8 @@ export const actions: Readonly<Record<string, Operation>> = {
   'preview-reset': resetGroup(true),
   'reset-group': resetGroup(false),
   'delete-group': ({ groups }, fields, limits) => groups.delete(fields.required('group'), limits),
+  'redrive-queue': ({ admin }, fields, limits) =>
+    admin.redriveQueue(fields.required('name'), { limit: fields.integer('limit') }, limits),
   'abort-transaction': ({ transactions }, fields, limits) =>
     transactions.abort(fields.required('id'), limits),
   'release-lock': releaseLock,

@@ -2,13 +2,14 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import type { GroupInfo, GroupSummaryInfo } from '../../admin/group-admin.ts';
+import type { GroupInfo, GroupReset, GroupSummaryInfo } from '../../admin/group-admin.ts';
 import { ignoreUnavailable } from '../../admin/statistics.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, positionGrammar, positionOption } from '../arguments.ts';
 import {
   type Command,
   type CommandContext,
+  type CommandOption,
   commandClock,
   exitCodes,
   UsageError,
@@ -71,23 +72,26 @@ export const groupDescribeCommand: Command = {
     }),
 };
 
+/** The options of `group reset` and `queue reset`. */
+export const resetOptions: readonly CommandOption[] = [
+  {
+    name: 'to',
+    value: 'POSITION',
+    description: `New position: ${positionGrammar}.`,
+  },
+  {
+    name: 'partition',
+    short: 'p',
+    value: 'NUMBER',
+    description: 'Reset only this partition (default all).',
+  },
+  { name: 'dry-run', description: 'Show the new offsets without committing them.' },
+  ...clusterOptions,
+];
+
 export const groupResetCommand: Command = {
   positionals: ['<group>', '<topic>'],
-  options: [
-    {
-      name: 'to',
-      value: 'POSITION',
-      description: `New position: ${positionGrammar}.`,
-    },
-    {
-      name: 'partition',
-      short: 'p',
-      value: 'NUMBER',
-      description: 'Reset only this partition (default all).',
-    },
-    { name: 'dry-run', description: 'Show the new offsets without committing them.' },
-    ...clusterOptions,
-  ],
+  options: resetOptions,
   examples: [
     'highwater group reset billing orders --to earliest --dry-run',
     'highwater group reset billing orders --to -1h',
@@ -96,19 +100,9 @@ export const groupResetCommand: Command = {
   run: (context) =>
     withClient(context, async (client) => {
       const [group = '', topic = ''] = context.positionals;
-      const partition = integerOption(context, 'partition', 0);
-      const to = positionOption(context, 'to');
-      if (to === undefined) throw new UsageError(`--to is required: expected ${positionGrammar}`);
-      const steps = await client.groups.reset(
-        group,
-        {
-          topic,
-          to,
-          dryRun: context.has('dry-run'),
-          ...(partition === undefined ? {} : { partition }),
-        },
-        { signal: context.signal },
-      );
+      const steps = await client.groups.reset(group, parseReset(context, topic), {
+        signal: context.signal,
+      });
       context.output.rows(
         ['topic', 'partition', 'from', 'to'],
         steps.map((step) => ({ ...step, from: step.from })),
@@ -132,6 +126,18 @@ export const groupDeleteCommand: Command = {
       return exitCodes.ok;
     }),
 };
+
+export function parseReset(context: CommandContext, topic: string): GroupReset {
+  const partition = integerOption(context, 'partition', 0);
+  const to = positionOption(context, 'to');
+  if (to === undefined) throw new UsageError(`--to is required: expected ${positionGrammar}`);
+  return {
+    topic,
+    to,
+    dryRun: context.has('dry-run'),
+    ...(partition === undefined ? {} : { partition }),
+  };
+}
 
 /** Also warns if the real reset would be rejected because the group has members. */
 async function reportDryRun(

@@ -7,7 +7,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import type { Lock } from '../../lock/lock.ts';
 import type { LockClaimInfo } from '../../lock/lock-admin.ts';
-import { parseInteger } from '../arguments.ts';
+import { durationOption } from '../arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -17,7 +17,6 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural, type Row } from '../output.ts';
-import { toBaseUnit } from '../units.ts';
 
 const claimColumns = ['token', 'value', 'client', 'principal', 'ttlMs', 'since'];
 /** EX_TEMPFAIL, so that scripts can tell a busy lock from a failed command. */
@@ -142,9 +141,9 @@ export const lockRunCommand: Command = {
       signal,
     } = context;
     const value = context.option('value') ?? `${hostname()}:${process.pid}`;
-    const options = { ttlMs: durationOption(context, 'ttl'), value, signal };
-    const timeoutMs = durationOption(context, 'wait');
-    const killAfterMs = durationOption(context, 'kill-after');
+    const options = { ttlMs: durationOption(context, 'ttl') ?? Infinity, value, signal };
+    const timeoutMs = durationOption(context, 'wait') ?? Infinity;
+    const killAfterMs = durationOption(context, 'kill-after') ?? Infinity;
     return withClient(context, async (client) => {
       try {
         const lock = await (timeoutMs === 0
@@ -235,14 +234,6 @@ function refuseSuspension({ output }: CommandContext): Disposable {
     output.note('highwater lock run: cannot suspend while holding a lock; press Ctrl-C to stop');
   process.on('SIGTSTP', refuse);
   return { [Symbol.dispose]: () => void process.off('SIGTSTP', refuse) };
-}
-
-/** In milliseconds. An option that is not set means no limit. */
-function durationOption(context: CommandContext, name: string): number {
-  const text = context.option(name);
-  return text === undefined
-    ? Infinity
-    : parseInteger(toBaseUnit(text, 'ms', `--${name}`), `--${name}`, 0);
 }
 
 function claimRow({

@@ -8,7 +8,7 @@ import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/producer-record.ts';
 import { raceAbort, sleep, untilAborted } from '../../waiting.ts';
-import { choiceOption, integerOption, parsePairs } from '../arguments.ts';
+import { choiceOption, durationOption, integerOption, parsePairs } from '../arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -54,6 +54,11 @@ export const produceCommand: Command = {
       short: 'p',
       value: 'NUMBER',
       description: 'Write all records to this partition, overriding the input.',
+    },
+    {
+      name: 'delay',
+      value: 'DURATION',
+      description: 'Have queues deliver each record only after this time, such as 10m.',
     },
     {
       name: 'acks',
@@ -147,6 +152,11 @@ async function writeAll(
   firstLines: Map<number, number>,
 ): Promise<void> {
   const toRecord = createLineParser(context);
+  const delayMs = durationOption(context, 'delay');
+  const delayed = (record: ProducerRecord): ProducerRecord =>
+    delayMs === undefined
+      ? record
+      : { ...record, deliverAt: commandClock(context).wall() + delayMs };
   let lineNumber = 0;
   const skipsBlank = context.option('format') === 'ndjson';
   let reportedAtMs = performance.now();
@@ -156,7 +166,7 @@ async function writeAll(
     for (const line of lines) {
       lineNumber++;
       if (skipsBlank && isBlank(line)) continue;
-      const record = toRecord(line, lineNumber);
+      const record = delayed(toRecord(line, lineNumber));
       if (record.partition !== undefined && !firstLines.has(record.partition))
         firstLines.set(record.partition, lineNumber);
       const backpressure = writeLine(writer, record, lineNumber);

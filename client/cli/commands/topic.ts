@@ -8,14 +8,14 @@ import type { PlannedMove } from '../../admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../admin/statistics.ts';
 import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
-import { integerOption, parseNodeList, parsePairs } from '../arguments.ts';
+import { integerOption, parseNodeList } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural, type Row } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
+import { parseSettingChanges, parseSettings, resetSettingOption } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
-import { toBaseUnit } from '../units.ts';
 
 const configOption = {
   name: 'config',
@@ -72,7 +72,7 @@ export const topicCreateCommand: Command = {
     const topic = {
       name,
       partitions: integerOption(context, 'partitions', 1) ?? 1,
-      config: Object.fromEntries(parseSettings(context)),
+      config: Object.fromEntries(parseSettings(context, topicSettings)),
       validateOnly: context.has('validate-only'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       ...(assignment.length === 0 ? {} : { assignment }),
@@ -164,12 +164,7 @@ export const topicAlterCommand: Command = {
   positionals: ['<topic>'],
   options: [
     configOption,
-    {
-      name: 'reset',
-      value: 'NAME',
-      description: 'Reset a setting to its default. Repeatable.',
-      repeated: true,
-    },
+    resetSettingOption,
     {
       name: 'partitions',
       short: 'p',
@@ -192,7 +187,7 @@ export const topicAlterCommand: Command = {
   run(context) {
     const [name = ''] = context.positionals;
     const partitions = integerOption(context, 'partitions', 1);
-    const changes = parseSettingChanges(context);
+    const changes = parseSettingChanges(context, topicSettings);
     const factor = integerOption(context, 'replication-factor', 1);
     const hasOtherChanges = partitions !== undefined || Object.keys(changes).length > 0;
     if (factor !== undefined && hasOtherChanges)
@@ -339,36 +334,6 @@ async function planReplicas(
     'INVALID_REPLICATION_FACTOR',
     `--replication-factor ${factor}: the cluster has only ${plural(active, 'active broker')}`,
   );
-}
-
-/** Rejects duplicates instead of letting the last one win: a wrong retention deletes data. */
-function parseSettings(context: CommandContext): [string, string][] {
-  const pairs = parsePairs(context.options('config'), '--config');
-  const duplicate = pairs.find(
-    ([name], index) => pairs.findIndex(([other]) => other === name) < index,
-  );
-  if (duplicate !== undefined) throw new UsageError(`--config sets ${duplicate[0]} more than once`);
-  return pairs.map(([name, value]) => {
-    const type = topicSettings.find((setting) => setting.name === name)?.type;
-    const unit = type?.kind === 'integer' ? type.unit : undefined;
-    return [
-      name,
-      unit === 'ms' || unit === 'bytes' ? toBaseUnit(value, unit, `--config ${name}`) : value,
-    ];
-  });
-}
-
-/**
- * Combines `--config` and `--reset`. A conflict must be caught here, because `alterTopic` takes one
- * value per setting and the controller would never see it.
- */
-function parseSettingChanges(context: CommandContext): Record<string, string | undefined> {
-  const set = parseSettings(context);
-  const reset = context.options('reset');
-  const both = set.find(([setting]) => reset.includes(setting));
-  if (both !== undefined)
-    throw new UsageError(`${both[0]} cannot be used in both --config and --reset`);
-  return Object.fromEntries([...set, ...reset.map((setting) => [setting, undefined] as const)]);
 }
 
 /** Lists the topics, falling back to cached metadata if no controller is active. */

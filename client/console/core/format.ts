@@ -26,6 +26,14 @@ export function formatDuration(value: number | undefined): string {
   return value < 1_000 ? `${Math.round(value)} ms` : `${(value / 1_000).toFixed(1)} s`;
 }
 
+/** Like `formatDuration`, for times that can reach days: 45.0 s, 12 min, 3.5 h, 2.0 d */
+export function formatAge(ms: number): string {
+  if (ms < 60_000) return formatDuration(ms);
+  if (ms < 3_600_000) return `${roundForDisplay(ms / 60_000)} min`;
+  const hours = ms / 3_600_000;
+  return hours < 48 ? `${roundForDisplay(hours)} h` : `${roundForDisplay(hours / 24)} d`;
+}
+
 /** "1 topic", "3 topics" */
 export function plural(value: number, singular: string, pluralForm = `${singular}s`): string {
   return `${formatCount(value)} ${value === 1 ? singular : pluralForm}`;

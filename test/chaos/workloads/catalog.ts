@@ -1,6 +1,7 @@
 import { startKafkaWorkload } from './kafka.ts';
 import { startLockWorkload } from './locks.ts';
 import type { StartWorkload, WorkloadContext, WorkloadReport } from './optional-workload.ts';
+import { startQueueWorkload } from './queues.ts';
 import { startTransactionWorkload } from './transactions.ts';
 
 /** The optional workloads, keyed by their `--workloads` name. */
@@ -8,6 +9,7 @@ export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {
   kafka: startKafkaWorkload,
   transactions: startTransactionWorkload,
   locks: startLockWorkload,
+  queues: startQueueWorkload,
 };
 
 /** Starts the named workloads, and returns a function that finishes them all. */

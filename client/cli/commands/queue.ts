@@ -1,0 +1,283 @@
+/** `highwater queue create|alter|list|describe|reset|redrive|delete`. */
+import { queueSettings } from '../../../proto/model/queue-settings.ts';
+import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { ignoreUnavailable } from '../../admin/statistics.ts';
+import type { QueueInfo } from '../../queue/queue-admin.ts';
+import { type QueueConfig, toSettingChanges } from '../../queue/queue-config.ts';
+import { choiceOption, durationOption, integerOption } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  type CommandOption,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { plural, type Row } from '../output.ts';
+import { parseSettingChanges, resetSettingOption } from '../settings.ts';
+import { confirmDeletion, yesOption } from '../stdin.ts';
+import { parseReset, resetOptions } from './group.ts';
+
+/** How long `queue list` spends on counting jobs. */
+const countTimeoutMs = 10_000;
+const countColumns = ['ready', 'inFlight', 'delayed', 'dead', 'oldestAgeMs'] as const;
+
+const settingOptions: readonly CommandOption[] = [
+  {
+    name: 'topic',
+    value: 'TOPIC',
+    description: 'Topic whose records are the jobs. Repeatable.',
+    repeated: true,
+  },
+  {
+    name: 'attempts',
+    value: 'COUNT',
+    description: 'Deliveries before a job is dead (initially 5).',
+  },
+  {
+    name: 'dead-letter',
+    value: 'TOPIC',
+    description: 'Existing topic that gets a copy of each dead job.',
+  },
+  {
+    name: 'order',
+    value: 'ORDER',
+    description: 'none, or key to run the jobs of each key one at a time (initially none).',
+  },
+  {
+    name: 'backoff',
+    value: 'DURATION',
+    description: 'Wait before the first retry, which then doubles (initially 1s).',
+  },
+  {
+    name: 'max-backoff',
+    value: 'DURATION',
+    description: 'Longest wait before a retry (initially 1m).',
+  },
+  {
+    name: 'lock',
+    value: 'DURATION',
+    description: 'How long the jobs of a crashed worker stay locked (initially 30s).',
+  },
+  {
+    name: 'from',
+    value: 'POSITION',
+    description: 'Where to start in a new partition: earliest or latest (initially earliest).',
+  },
+  {
+    name: 'config',
+    short: 'c',
+    value: 'NAME=VALUE',
+    description: 'Any other queue setting. Repeatable.',
+    repeated: true,
+  },
+];
+
+export const queueCreateCommand: Command = {
+  positionals: ['<queue>'],
+  options: [
+    ...settingOptions,
+    { name: 'if-not-exists', description: 'Succeed without changes if the queue exists.' },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater queue create mail --topic emails',
+    'highwater queue create mail --topic emails --order key --dead-letter emails.failed',
+  ],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [name = ''] = context.positionals;
+      const { topics, ...config } = parseConfig(context);
+      if (topics === undefined)
+        throw new UsageError('--topic is required: name the topic that holds the jobs');
+      const ifNotExists = context.has('if-not-exists');
+      await admin.createQueue({ ...config, name, topics, ifNotExists }, { signal: context.signal });
+      context.output.result(ifNotExists ? `Queue "${name}" exists.` : `Created queue "${name}".`, {
+        queue: name,
+      });
+      return exitCodes.ok;
+    }),
+};
+
+export const queueAlterCommand: Command = {
+  positionals: ['<queue>'],
+  options: [...settingOptions, resetSettingOption, ...clusterOptions],
+  examples: ['highwater queue alter mail --attempts 10 --max-backoff 1h'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = ''] = context.positionals;
+      const config = parseConfig(context);
+      const { set, reset } = toSettingChanges(config);
+      const changed = [...set.keys(), ...reset];
+      if (changed.length === 0)
+        throw new UsageError('nothing to change: give a setting such as --attempts');
+      await admin.alterQueue(queue, config, { signal: context.signal });
+      context.output.result(`Changed ${changed.join(', ')} of queue "${queue}".`, {
+        queue,
+        changed,
+      });
+      return exitCodes.ok;
+    }),
+};
+
+export const queueListCommand: Command = {
+  options: clusterOptions,
+  examples: ['highwater queue list', 'highwater queue list --json | jq .ready'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const { signal, output } = context;
+      const clock = commandClock(context);
+      const names = (await admin.listQueues({ signal })).map(({ name }) => name);
+      const rows = new Map<string, Row>(names.map((queue) => [queue, { queue }]));
+      const deadlineMs = clock.now() + countTimeoutMs;
+      await forEachConcurrent(names, 16, async (name) => {
+        const timeoutMs = Math.floor(deadlineMs - clock.now());
+        if (timeoutMs <= 0) return;
+        const info = await admin
+          .describeQueue(name, { signal, timeoutMs })
+          .catch(ignoreUnavailable);
+        if (info !== undefined) rows.set(name, summaryRow(info));
+      });
+      output.rows(['queue', 'topics', 'workers', ...countColumns], [...rows.values()]);
+      return exitCodes.ok;
+    }),
+};
+
+export const queueDescribeCommand: Command = {
+  positionals: ['<queue>'],
+  options: [
+    { name: 'workers', description: 'Show workers instead of partitions.' },
+    { name: 'settings', description: 'Show settings instead of partitions.' },
+    ...clusterOptions,
+  ],
+  examples: ['highwater queue describe mail', 'highwater queue describe mail --workers'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const {
+        positionals: [name = ''],
+        signal,
+        output,
+      } = context;
+      const { settings, workers, partitions } = await admin.describeQueue(name, { signal });
+      output.print(`Queue "${name}" has ${plural(workers.length, 'worker')}.`);
+      if (context.has('settings')) {
+        const { backoff, start, ...rest } = settings;
+        const from = typeof start === 'string' ? start : `-${start.agoMs}ms`;
+        output.value({ ...rest, backoffMs: backoff.minMs, maxBackoffMs: backoff.maxMs, from });
+      }
+      if (context.has('workers'))
+        output.rows(
+          ['member', 'client', 'host', 'assigned'],
+          workers.map(({ member, clientId, clientHost, assigned }) => ({
+            member,
+            client: clientId,
+            host: clientHost,
+            assigned,
+          })),
+        );
+      else if (!context.has('settings'))
+        output.rows(
+          ['topic', 'partition', 'startOffset', ...countColumns],
+          partitions.map((info) => ({ ...info })),
+        );
+      return exitCodes.ok;
+    }),
+};
+
+export const queueResetCommand: Command = {
+  positionals: ['<queue>', '<topic>'],
+  options: resetOptions,
+  examples: [
+    'highwater queue reset mail emails --to -1h --dry-run',
+    'highwater queue reset mail emails --to latest',
+  ],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = '', topic = ''] = context.positionals;
+      const steps = await admin.resetQueue(queue, parseReset(context, topic), {
+        signal: context.signal,
+      });
+      context.output.rows(
+        ['topic', 'partition', 'from', 'to'],
+        steps.map((step) => ({ ...step })),
+      );
+      if (context.has('dry-run')) context.output.print('Nothing was changed: this was a dry run.');
+      return exitCodes.ok;
+    }),
+};
+
+export const queueRedriveCommand: Command = {
+  positionals: ['<queue>'],
+  options: [
+    {
+      name: 'limit',
+      value: 'COUNT',
+      description: 'Send back at most this many dead letters (default all).',
+    },
+    { name: 'dry-run', description: 'Count the dead letters without sending them.' },
+    ...clusterOptions,
+  ],
+  examples: ['highwater queue redrive mail --dry-run', 'highwater queue redrive mail --limit 10'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = ''] = context.positionals;
+      const dryRun = context.has('dry-run');
+      const limit = integerOption(context, 'limit', 1);
+      const { redriven, skipped } = await admin.redriveQueue(
+        queue,
+        { limit, dryRun },
+        { signal: context.signal },
+      );
+      const others =
+        skipped === 0 ? '' : `, skipping ${plural(skipped, 'foreign or incomplete record')}`;
+      context.output.result(
+        `${dryRun ? 'Would send' : 'Sent'} ${plural(redriven, 'dead letter')} back to queue "${queue}"${others}.`,
+        { queue, redriven, skipped, dryRun },
+      );
+      return exitCodes.ok;
+    }),
+};
+
+export const queueDeleteCommand: Command = {
+  positionals: ['<queue>'],
+  options: [yesOption, ...clusterOptions],
+  examples: ['highwater queue delete mail'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = ''] = context.positionals;
+      if (!(await confirmDeletion(context, `queue "${queue}" and its record of finished jobs`)))
+        return exitCodes.failed;
+      await admin.deleteQueue(queue, { signal: context.signal });
+      context.output.result(`Deleted queue "${queue}". Its topics remain.`, {
+        queue,
+        deleted: true,
+      });
+      return exitCodes.ok;
+    }),
+};
+
+function parseConfig(context: CommandContext): QueueConfig {
+  return {
+    topics: context.has('topic') ? context.options('topic') : undefined,
+    attempts: integerOption(context, 'attempts', 1),
+    deadLetter: context.option('dead-letter'),
+    order: choiceOption(context, 'order', ['none', 'key']),
+    backoff: {
+      minMs: durationOption(context, 'backoff'),
+      maxMs: durationOption(context, 'max-backoff'),
+    },
+    lockMs: durationOption(context, 'lock'),
+    from: choiceOption(context, 'from', ['earliest', 'latest']),
+    config: parseSettingChanges(context, queueSettings),
+  };
+}
+
+function summaryRow(info: QueueInfo): Row {
+  return {
+    queue: info.name,
+    topics: [...new Set(info.partitions.map(({ topic }) => topic))],
+    workers: info.workers.length,
+    ...Object.fromEntries(countColumns.map((column) => [column, info[column]])),
+  };
+}

@@ -1,0 +1,48 @@
+/** Parses `--config` and `--reset`, for topics and queues. */
+import type { SettingDefinition } from '../../proto/model/setting.ts';
+import { parsePairs } from './arguments.ts';
+import { type CommandContext, type CommandOption, UsageError } from './command.ts';
+import { toBaseUnit } from './units.ts';
+
+export const resetSettingOption: CommandOption = {
+  name: 'reset',
+  value: 'NAME',
+  description: 'Reset a setting to its default. Repeatable.',
+  repeated: true,
+};
+
+/** Rejects duplicates instead of letting the last one win: a wrong retention deletes data. */
+export function parseSettings(
+  context: CommandContext,
+  definitions: readonly SettingDefinition[],
+): [string, string][] {
+  const pairs = parsePairs(context.options('config'), '--config');
+  const duplicate = pairs.find(
+    ([name], index) => pairs.findIndex(([other]) => other === name) < index,
+  );
+  if (duplicate !== undefined) throw new UsageError(`--config sets ${duplicate[0]} more than once`);
+  return pairs.map(([name, value]) => {
+    const type = definitions.find((setting) => setting.name === name)?.type;
+    const unit = type?.kind === 'integer' ? type.unit : undefined;
+    return [
+      name,
+      unit === 'ms' || unit === 'bytes' ? toBaseUnit(value, unit, `--config ${name}`) : value,
+    ];
+  });
+}
+
+/**
+ * Combines `--config` and `--reset`. A conflict must be caught here, because the admin API takes one
+ * value per setting and the controller would never see it.
+ */
+export function parseSettingChanges(
+  context: CommandContext,
+  definitions: readonly SettingDefinition[],
+): Record<string, string | undefined> {
+  const set = parseSettings(context, definitions);
+  const reset = context.options('reset');
+  const both = set.find(([setting]) => reset.includes(setting));
+  if (both !== undefined)
+    throw new UsageError(`${both[0]} cannot be used in both --config and --reset`);
+  return Object.fromEntries([...set, ...reset.map((setting) => [setting, undefined] as const)]);
+}

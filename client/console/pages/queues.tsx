@@ -1,0 +1,124 @@
+/** Queues: their jobs by state, workers and settings, and redriving dead letters. */
+import type { JobCountsView, QueueRow, QueuesResponse, QueueView, RedriveView } from '../../../proto/console/messages.ts';
+import { post, withQuery } from '../api.ts';
+import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
+import { Action, Field, Filter } from '../components/forms.tsx';
+import { Loaded, Page, Panel, Pill, Tile } from '../components/layout.tsx';
+import { formatAge, formatCount, formatKnown, plural } from '../core/format.ts';
+import { useResource } from '../requests.ts';
+import { href, queryValue } from '../route.ts';
+
+const countColumns: readonly Column<JobCountsView>[] = [
+  numberColumn('Ready', ({ ready }) => ready),
+  numberColumn('In flight', ({ inFlight }) => inFlight),
+  numberColumn('Delayed', ({ delayed }) => delayed),
+  numberColumn('Dead', ({ dead }) => dead),
+  numberColumn('Oldest', ({ oldestAgeMs }) => oldestAgeMs, formatAge),
+];
+
+const queueColumns: readonly Column<QueueRow>[] = [
+  { title: 'Name', cell: ({ name }) => <a href={href('queues', name)}>{name}</a> },
+  numberColumn('Workers', ({ workerCount }) => workerCount),
+  ...countColumns,
+];
+
+const partitionColumns: readonly Column<QueueView['partitions'][number]>[] = [
+  { title: 'Partition', cell: ({ topic, partition }) => <a href={href('records', topic, String(partition))}>{topic}/{partition}</a> },
+  ...countColumns,
+];
+
+const workerColumns: readonly Column<QueueView['workers'][number]>[] = [
+  { title: 'Worker', cell: ({ member }) => <code>{member}</code> },
+  { title: 'Client ID', cell: ({ clientId }) => clientId || '–' },
+  { title: 'Host', cell: ({ clientHost }) => clientHost },
+  numberColumn('Partitions', ({ assigned }) => assigned.length),
+];
+
+const settingColumns: readonly Column<QueueView['settings']>[] = [
+  { title: 'Attempts', cell: ({ attempts }) => attempts },
+  { title: 'Backoff', cell: ({ backoff: { minMs, maxMs } }) => (minMs === 0 ? 'none' : `${formatAge(minMs)} to ${formatAge(maxMs)}`) },
+  { title: 'Lock', cell: ({ lockMs }) => formatAge(lockMs) },
+  { title: 'Order', cell: ({ order }) => order },
+  { title: 'Delays', cell: ({ delays }) => (delays ? 'on' : 'off') },
+  { title: 'Dead letters', cell: ({ deadLetter }) => (deadLetter ? <a href={href('records', deadLetter)}>{deadLetter}</a> : 'not kept') },
+];
+
+export function QueuesPage() {
+  const filter = queryValue('filter').trim();
+  const resource = useResource<QueuesResponse>(withQuery('/api/queues', { filter }));
+  return (
+    <Page title="Queues">
+      <Panel title={resource.data ? plural(resource.data.count, 'queue') : 'Queues'} actions={<Filter label="Filter queues" />}>
+        <Loaded resource={resource}>
+          {({ count, queues }) => (
+            <>
+              <DataTable columns={queueColumns} rows={queues} rowKey={({ name }) => name} empty={filter === '' ? 'There are no queues. Try: highwater queue create mail --topic emails' : 'No queues match.'} />
+              {count > queues.length && <p class="pager muted">Showing the first {queues.length}. Use the filter to find others.</p>}
+            </>
+          )}
+        </Loaded>
+      </Panel>
+    </Page>
+  );
+}
+
+export function QueuePage({ name }: { readonly name: string }) {
+  const resource = useResource<QueueView>(withQuery('/api/queue', { name }));
+  const { data, reload } = resource;
+  return (
+    <Page
+      title={name}
+      parent={['Queues', '#/queues']}
+      status={data && <Pill tone={data.workers.length > 0 ? 'good' : 'warn'}>{plural(data.workers.length, 'worker')}</Pill>}
+      actions={data?.settings.deadLetter && <Redrive name={name} onDone={reload} />}
+    >
+      <Loaded resource={resource}>
+        {(queue) => (
+          <>
+            <CountTiles {...queue} />
+            <Panel title="Partitions">
+              <DataTable columns={partitionColumns} rows={queue.partitions} rowKey={({ topic, partition }) => `${topic}/${partition}`} empty="This queue has no topics." />
+            </Panel>
+            <Panel title="Workers">
+              <DataTable columns={workerColumns} rows={queue.workers} rowKey={({ member }) => member} empty="No worker is running." />
+            </Panel>
+            <Panel title="Settings">
+              <DataTable columns={settingColumns} rows={[queue.settings]} rowKey={() => 'settings'} empty="" />
+            </Panel>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function CountTiles({ ready, inFlight, delayed, dead, oldestAgeMs }: JobCountsView) {
+  return (
+    <dl class="tiles">
+      <Tile name="Ready" value={formatKnown(ready, formatCount)} note="waiting for a worker" />
+      <Tile name="In flight" value={formatKnown(inFlight, formatCount)} note="held by a worker" />
+      <Tile name="Delayed" value={formatKnown(delayed, formatCount)} note="scheduled or backing off" />
+      <Tile name="Dead" value={formatKnown(dead, formatCount)} note="in total, even if redriven" />
+      <Tile name="Oldest" value={formatKnown(oldestAgeMs, formatAge)} note="unfinished job" />
+    </dl>
+  );
+}
+
+function Redrive({ name, onDone }: { readonly name: string; readonly onDone: () => void }) {
+  return (
+    <Action
+      label="Redrive dead letters"
+      confirm="Redrive"
+      submit={async (values) => {
+        const { redriven } = await post<RedriveView>('/api/actions/redrive-queue', { ...values, name });
+        onDone();
+        return `Sent ${plural(redriven, 'dead letter')} back to ${name}.`;
+      }}
+    >
+      <p>Dead letters that have not been redriven are appended to their original partitions as new jobs. Other readers of those topics see them too.</p>
+      <Field label="At most" hint="For more than 10,000, use highwater queue redrive.">
+        <input name="limit" type="number" min="1" max="10000" defaultValue="1000" required />
+      </Field>
+    </Action>
+  );
+}

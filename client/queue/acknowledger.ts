@@ -1,0 +1,261 @@
+/** Sends a worker's acknowledgements and renewals, in one request per leader and tick, with retries. */
+import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
+import {
+  type AcknowledgedPartition,
+  type Acknowledgement,
+  deliveryService,
+} from '../../proto/generated/highwater/v1/delivery.ts';
+import type { Disposition } from '../../proto/model/delivery.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { groupBy } from '../../proto/model/group-by.ts';
+import { type PartitionNumber, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import { backoffCeilingMs } from '../../proto/runtime/backoff.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { failureToError, finalError } from '../errors.ts';
+import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
+import { ReadRecord } from '../reader/read-record.ts';
+import type { ReceivedRecord } from './receiver.ts';
+import type { WorkerContext } from './worker-context.ts';
+
+/** What a worker asks the broker to do with a record. */
+export interface Verdict {
+  readonly disposition: Disposition;
+  readonly delayMs?: number | undefined;
+  readonly reason?: string;
+  readonly transaction?: TransactionRef;
+}
+
+interface Pending {
+  readonly received: ReceivedRecord;
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+  readonly offset: Offset;
+  readonly verdict: Verdict;
+  readonly deadlineMs: number;
+  readonly resolve: (lockMs: number) => void;
+  readonly reject: (error: HighwaterError) => void;
+  notBeforeMs: number;
+  failures: number;
+  mayHaveBeenApplied: boolean;
+}
+
+/** One partition's share of a request. */
+interface PartitionEntries extends Pick<Pending, 'topicId' | 'partition'> {
+  readonly entries: Map<Offset, Pending>;
+}
+
+const timeoutMs = 30_000;
+const attemptTimeoutMs = 5_000;
+const maxRequestsPerLeader = 4;
+const maxEntriesPerRequest = 5_000;
+const retryDelays = { minMs: 20, maxMs: 500 };
+
+export class Acknowledger {
+  readonly #context: WorkerContext;
+  readonly #flushSoon: () => void;
+  readonly #retryTimer: DeadlineTimer;
+  /** The number of requests in flight, by address. */
+  readonly #requests = new Map<string, number>();
+  #unsent: Pending[] = [];
+
+  constructor(context: WorkerContext) {
+    this.#context = context;
+    this.#flushSoon = oncePerTick(context.runtime.clock, () => this.#flush());
+    this.#retryTimer = new DeadlineTimer(context.runtime.clock, this.#flushSoon);
+  }
+
+  /** Resolves to the queue's current lock duration once the verdict has taken effect. */
+  send(received: ReceivedRecord, verdict: Verdict): Promise<number> {
+    const { record } = received;
+    const nowMs = this.#context.runtime.clock.now();
+    return new Promise((resolve, reject) => {
+      this.#unsent.push({
+        received,
+        topicId: ReadRecord.rangeOf(record).topicId,
+        partition: partitionNumber(record.partition),
+        offset: offset(Number(record.offset)),
+        verdict,
+        deadlineMs: nowMs + timeoutMs,
+        resolve,
+        reject,
+        notBeforeMs: nowMs,
+        failures: 0,
+        mayHaveBeenApplied: false,
+      });
+      this.#flushSoon();
+    });
+  }
+
+  /** Fails what has not been sent. The worker's signal cancels the rest. */
+  close(): void {
+    this.#retryTimer.cancel();
+    const error = new HighwaterError(
+      'CLOSED',
+      'the worker closed before the broker confirmed the acknowledgement',
+    );
+    for (const entry of this.#unsent.splice(0)) this.#retryOrFail(entry, error);
+  }
+
+  #flush(): void {
+    const { metadata, runtime } = this.#context;
+    const nowMs = runtime.clock.now();
+    const due = this.#unsent.filter(({ notBeforeMs }) => notBeforeMs <= nowMs);
+    this.#unsent = this.#unsent.filter(({ notBeforeMs }) => notBeforeMs > nowMs);
+    for (const { notBeforeMs } of this.#unsent) this.#retryTimer.arm(notBeforeMs);
+    for (const [broker, entries] of groupBy(
+      due,
+      ({ topicId, partition }) => leaderOf(metadata.view, topicId, partition)?.broker,
+    )) {
+      if (broker === undefined) {
+        const error = new HighwaterError(
+          'LEADER_NOT_AVAILABLE',
+          "the job's partition has no leader",
+        );
+        for (const entry of entries) this.#retryOrFail(entry, error);
+        continue;
+      }
+      const address = addressOf(broker);
+      for (const [transaction, group] of groupBy(entries, ({ verdict }) => verdict.transaction)) {
+        const isBusy = (this.#requests.get(address) ?? 0) >= maxRequestsPerLeader;
+        const parts = this.#fillRequest(group, isBusy ? 0 : maxEntriesPerRequest);
+        if (parts.length > 0) void this.#request(address, parts, transaction);
+      }
+    }
+  }
+
+  /** Leaves for a later request the entries that exceed `capacity` or repeat an offset. */
+  #fillRequest(entries: readonly Pending[], capacity: number): PartitionEntries[] {
+    const parts = new Map<string, PartitionEntries>();
+    for (const [index, entry] of entries.entries()) {
+      const { topicId, partition } = entry;
+      const key = partitionKey(topicId, partition);
+      const part = parts.get(key) ?? { topicId, partition, entries: new Map<Offset, Pending>() };
+      if (index >= capacity || part.entries.has(entry.offset)) {
+        this.#unsent.push(entry);
+        continue;
+      }
+      part.entries.set(entry.offset, entry);
+      parts.set(key, part);
+    }
+    return [...parts.values()];
+  }
+
+  async #request(
+    address: string,
+    parts: readonly PartitionEntries[],
+    transaction: TransactionRef | undefined,
+  ): Promise<void> {
+    const { channels, metadata, queue, memberId, signal } = this.#context;
+    const partitions = parts.map(({ topicId, partition, entries }) => ({
+      topicId,
+      partition,
+      acknowledgements: toRanges(entries.values()),
+    }));
+    this.#requests.set(address, (this.#requests.get(address) ?? 0) + 1);
+    try {
+      const response = await channels.call(
+        address,
+        deliveryService.acknowledge,
+        { queue, memberId, partitions, transaction },
+        { deadlineMs: attemptTimeoutMs, signal },
+      );
+      for (const [index, result] of response.partitions.entries())
+        this.#onResult(parts[index]?.entries.values() ?? [], result, response.lockMs);
+    } catch (caught) {
+      const error = HighwaterError.from(caught);
+      metadata.requestUpdate();
+      for (const { entries } of parts)
+        for (const entry of entries.values()) this.#retryOrFail(entry, error);
+    } finally {
+      this.#requests.set(address, (this.#requests.get(address) ?? 1) - 1);
+      this.#flushSoon();
+    }
+  }
+
+  #onResult(
+    entries: Iterable<Pending>,
+    { failure, refused }: AcknowledgedPartition,
+    lockMs: number,
+  ): void {
+    const error = failure && failureToError(failure);
+    for (const entry of entries) {
+      const { mayHaveBeenApplied, verdict, received } = entry;
+      const code = refused.find(
+        ({ firstOffset, lastOffset }) => firstOffset <= entry.offset && entry.offset <= lastOffset,
+      )?.code;
+      const isFinished = code === 'RECORD_FINISHED';
+      // After a lost response, finding the record finished is what success looks like.
+      const isRepeat = isFinished && mayHaveBeenApplied && finishesRecord(verdict);
+      if (error !== undefined) this.#retryOrFail(entry, error);
+      else if (code === undefined || isRepeat) entry.resolve(lockMs);
+      else {
+        const refusal = isFinished
+          ? finishedError(received)
+          : notHeldError(received, 'its lock expired or its partition changed leader');
+        entry.reject(finalError(mayHaveBeenApplied, refusal));
+      }
+    }
+  }
+
+  #retryOrFail(entry: Pending, error: HighwaterError): void {
+    const { runtime, signal } = this.#context;
+    entry.mayHaveBeenApplied ||= error.mayHaveBeenApplied;
+    entry.notBeforeMs = runtime.clock.now() + backoffCeilingMs(++entry.failures, retryDelays);
+    // A transaction must abort rather than commit an acknowledgement that may not be its own.
+    const isInDoubt = entry.verdict.transaction !== undefined && entry.mayHaveBeenApplied;
+    if (!error.retriable || isInDoubt || signal.aborted || entry.notBeforeMs >= entry.deadlineMs)
+      return entry.reject(finalError(entry.mayHaveBeenApplied, error));
+    this.#unsent.push(entry);
+    this.#retryTimer.arm(entry.notBeforeMs);
+  }
+}
+
+/** Whether the record is never delivered again once the broker has confirmed this verdict. */
+export function finishesRecord({ disposition, transaction }: Verdict): boolean {
+  return transaction === undefined && (disposition === 'accept' || disposition === 'reject');
+}
+
+export function finishedError({ record }: ReceivedRecord): HighwaterError {
+  return jobError('RECORD_FINISHED', record, 'was already acknowledged or is dead');
+}
+
+export function notHeldError({ record }: ReceivedRecord, cause: string): HighwaterError {
+  return jobError('RECORD_NOT_ACQUIRED', record, `is no longer held by this worker: ${cause}`);
+}
+
+function jobError(
+  code: 'RECORD_FINISHED' | 'RECORD_NOT_ACQUIRED',
+  record: ReadRecord,
+  problem: string,
+): HighwaterError {
+  const { topic, partition } = record;
+  return new HighwaterError(
+    code,
+    `the job at offset ${record.offset} of ${topic}/${partition} ${problem}`,
+    {
+      facts: { topic, partition, offset: String(record.offset) },
+    },
+  );
+}
+
+/** Sorts the entries of one partition, and merges neighbours that say the same. */
+function toRanges(entries: Iterable<Pending>): Acknowledgement[] {
+  const ranges: Acknowledgement[] = [];
+  for (const entry of [...entries].sort((a, b) => a.offset - b.offset)) {
+    const { attempt } = entry.received;
+    const { disposition, delayMs, reason = '' } = entry.verdict;
+    const last = ranges.at(-1);
+    const extendsLast =
+      last?.lastOffset === entry.offset - 1 &&
+      last.disposition === disposition &&
+      last.attempt === attempt &&
+      last.delayMs === delayMs &&
+      last.reason === reason;
+    if (extendsLast) ranges.pop();
+    const firstOffset = extendsLast ? last.firstOffset : entry.offset;
+    ranges.push({ firstOffset, lastOffset: entry.offset, disposition, attempt, delayMs, reason });
+  }
+  return ranges;
+}

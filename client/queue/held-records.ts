@@ -1,0 +1,197 @@
+/**
+ * The records that a worker holds. They wait in a buffer until the application takes them, and their
+ * locks are renewed until they are settled.
+ */
+import { Queue } from '../../proto/model/queue.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import {
+  Acknowledger,
+  finishedError,
+  finishesRecord,
+  notHeldError,
+  type Verdict,
+} from './acknowledger.ts';
+import { Acquisition, type AcquisitionHost } from './acquisition.ts';
+import type { ReceivedRecord } from './receiver.ts';
+import type { WorkerContext } from './worker-context.ts';
+
+interface HoldingLimits {
+  readonly prefetch: number;
+  readonly jobTimeoutMs: number;
+}
+
+const maxBufferedBytes = 16 * 1024 * 1024;
+/** Stops a worker from running ever further ahead of a broker that confirms nothing. */
+const maxUnconfirmed = 50_000;
+/** How long a record beyond `prefetch` may wait here before it is returned for other workers. */
+const maxSurplusMs = 250;
+const maxSweepIntervalMs = 250;
+
+export class HeldRecords {
+  readonly #limits: HoldingLimits;
+  readonly #onDemand: () => void;
+  readonly #acknowledger: Acknowledger;
+  readonly #host: AcquisitionHost;
+  readonly #sweepTimer: DeadlineTimer;
+  readonly #byRecord = new Map<string, Acquisition>();
+  /** Those not yet taken, oldest first. */
+  readonly #buffered = new Set<Acquisition>();
+  readonly #takenAtMs = new Map<Acquisition, number>();
+  readonly #takers = new Queue<(acquisition: Acquisition | undefined) => void>();
+  #bufferedBytes = 0;
+  #unconfirmed = 0;
+  #suspectCount = 0;
+  #sweepIntervalMs = maxSweepIntervalMs;
+  #isStopped = false;
+  #onDrained: (() => void) | undefined;
+
+  /** `onDemand` is called whenever `demand` may have grown. */
+  constructor(context: WorkerContext, limits: HoldingLimits, onDemand: () => void) {
+    const { clock } = context.runtime;
+    this.#limits = limits;
+    this.#onDemand = onDemand;
+    this.#acknowledger = new Acknowledger(context);
+    this.#sweepTimer = new DeadlineTimer(clock, () => this.#sweep());
+    this.#host = {
+      clock,
+      send: (received, verdict) => this.#send(received, verdict),
+      onEnded: (acquisition) => this.#remove(acquisition),
+    };
+  }
+
+  /** How many more records to receive. */
+  get demand(): number {
+    if (
+      this.#isStopped ||
+      this.#bufferedBytes >= maxBufferedBytes ||
+      this.#unconfirmed >= maxUnconfirmed
+    )
+      return 0;
+    return this.#takers.length + this.#limits.prefetch - this.#buffered.size;
+  }
+
+  get holdsSuspect(): boolean {
+    return this.#suspectCount > 0;
+  }
+
+  add(received: ReceivedRecord): void {
+    const acquisition = new Acquisition(this.#host, received);
+    const key = keyOf(received);
+    this.#byRecord.get(key)?.lose(notHeldError(received, 'it was delivered again'));
+    this.#byRecord.set(key, acquisition);
+    if (received.isSuspect) this.#suspectCount++;
+    if (this.#isStopped) return acquisition.abandon('return', 'the worker is closing');
+    this.#buffered.add(acquisition);
+    this.#bufferedBytes += sizeOf(received);
+    this.#sweepIntervalMs = Math.min(this.#sweepIntervalMs, received.lockMs / 6);
+    this.#scheduleSweep();
+    this.#dispatch();
+  }
+
+  /** Waits for the next record. Resolves to undefined after `stop`. */
+  take(): Promise<Acquisition | undefined> {
+    if (this.#isStopped) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      this.#takers.push(resolve);
+      this.#dispatch();
+      this.#onDemand();
+    });
+  }
+
+  /** Hands out no more records, and returns those that were not taken. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const acquisition of this.#buffered)
+      acquisition.abandon('return', 'the worker is closing');
+    while (this.#takers.length > 0) this.#takers.shift()?.(undefined);
+  }
+
+  /** Fails the attempt of every record that was taken and not settled. */
+  releaseTaken(reason: string): void {
+    for (const acquisition of this.#takenAtMs.keys()) acquisition.abandon('release', reason);
+  }
+
+  /** Resolves once nothing is held and every verdict has an outcome. Supports one caller. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onDrained = resolve;
+      this.#onProgress();
+    });
+  }
+
+  close(): void {
+    for (const acquisition of this.#byRecord.values())
+      acquisition.lose(notHeldError(acquisition.received, 'the worker has closed'));
+    this.#sweepTimer.cancel();
+    this.#acknowledger.close();
+  }
+
+  #dispatch(): void {
+    for (const acquisition of this.#buffered) {
+      const taker = this.#takers.shift();
+      if (taker === undefined) return;
+      this.#unbuffer(acquisition);
+      this.#takenAtMs.set(acquisition, this.#host.clock.now());
+      taker(acquisition);
+    }
+  }
+
+  async #send(received: ReceivedRecord, verdict: Verdict): Promise<number> {
+    this.#unconfirmed++;
+    try {
+      const lockMs = await this.#acknowledger.send(received, verdict);
+      // A new leader may have delivered the record again while this verdict was being retried.
+      if (finishesRecord(verdict))
+        this.#byRecord.get(keyOf(received))?.lose(finishedError(received));
+      return lockMs;
+    } finally {
+      this.#unconfirmed--;
+      this.#onProgress();
+    }
+  }
+
+  #remove(acquisition: Acquisition): void {
+    this.#byRecord.delete(keyOf(acquisition.received));
+    this.#takenAtMs.delete(acquisition);
+    if (acquisition.received.isSuspect) this.#suspectCount--;
+    this.#unbuffer(acquisition);
+    this.#onProgress();
+  }
+
+  #unbuffer(acquisition: Acquisition): void {
+    if (this.#buffered.delete(acquisition)) this.#bufferedBytes -= sizeOf(acquisition.received);
+  }
+
+  #onProgress(): void {
+    if (this.#byRecord.size === 0 && this.#unconfirmed === 0) this.#onDrained?.();
+    this.#onDemand();
+  }
+
+  #sweep(): void {
+    const { prefetch, jobTimeoutMs } = this.#limits;
+    const nowMs = this.#host.clock.now();
+    for (const surplus of [...this.#buffered].slice(prefetch))
+      if (nowMs - surplus.received.lockedAtMs >= maxSurplusMs)
+        surplus.abandon('return', 'the worker is busy');
+    for (const [acquisition, takenAtMs] of this.#takenAtMs)
+      if (nowMs - takenAtMs >= jobTimeoutMs)
+        acquisition.abandon('release', `the job exceeded jobTimeoutMs (${jobTimeoutMs})`);
+    for (const acquisition of this.#byRecord.values()) void acquisition.keepAlive();
+    if (this.#byRecord.size > 0) this.#scheduleSweep();
+  }
+
+  #scheduleSweep(): void {
+    this.#sweepTimer.arm(this.#host.clock.now() + this.#sweepIntervalMs);
+  }
+}
+
+function keyOf({ record }: ReceivedRecord): string {
+  return `${record.topicId}/${record.partition}/${record.offset}`;
+}
+
+function sizeOf({ record: { key, value, headers } }: ReceivedRecord): number {
+  return headers.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    (key?.length ?? 0) + (value?.length ?? 0),
+  );
+}

@@ -1,0 +1,90 @@
+/** Jobs: the records of a queue, as the application sees them. */
+import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
+import { describeError } from '../errors.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
+import { rejectUnknownOptions, validateCount, validateOptions } from '../validation.ts';
+import type { Acquisition } from './acquisition.ts';
+
+/** A record from a queue, with the methods that settle it. */
+export type Job<Item = ReadRecord> = Item & JobControls;
+
+/**
+ * What a {@link Job} adds to its record. Call one of `ack`, `retry` and `reject`, once. Each resolves
+ * when its effect is replicated. It fails with `RECORD_NOT_ACQUIRED` if the worker no longer holds
+ * the job, as after a leader change, or with `RECORD_FINISHED` if the job is already finished.
+ */
+export interface JobControls {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+  /** The queue's delivery limit. The job is dead if that attempt fails. */
+  readonly maxAttempts: number;
+  /** Aborts when the worker loses the job, which another worker may then receive. */
+  readonly signal: AbortSignal;
+  /** Finishes the job. Once this resolves, the queue never delivers it again. */
+  ack(): Promise<void>;
+  /** Fails this attempt. The job is delivered again later, or is dead if it has no attempts left. */
+  retry(options?: JobRetryOptions): Promise<void>;
+  /**
+   * Makes the job dead, whatever attempts it has left.
+   * @param reason - A text or an error, for the dead letter.
+   */
+  reject(reason?: unknown): Promise<void>;
+}
+
+/** Options for {@link JobControls.retry}. */
+export interface JobRetryOptions {
+  /**
+   * How long to wait before the next attempt, in milliseconds.
+   * @defaultValue the queue's backoff
+   */
+  readonly afterMs?: number;
+  /** A text or an error, for the dead letter if this was the last attempt. */
+  readonly reason?: unknown;
+}
+
+/** Brokers keep no more than this. */
+const maxReasonLength = 256;
+const acquisitions = new WeakMap<JobControls, Acquisition>();
+/** The acquisitions whose job was passed to `Transaction.ack`. */
+const staged = new WeakSet<Acquisition>();
+
+/** Turns a raw or decoded record into a job. */
+export function createJob<Item extends object>(record: Item, acquisition: Acquisition): Job<Item> {
+  const controls: JobControls = {
+    attempt: acquisition.received.attempt,
+    maxAttempts: acquisition.received.maxAttempts,
+    signal: acquisition.signal,
+    ack: () => acquisition.settle({ disposition: 'accept' }),
+    reject: (reason) => acquisition.settle({ disposition: 'reject', reason: formatReason(reason) }),
+    async retry(options = {}) {
+      const { afterMs, reason } = validateOptions(options, 'retry');
+      rejectUnknownOptions(options, { afterMs, reason }, 'retry');
+      const delayMs =
+        afterMs === undefined ? undefined : validateCount(Math.ceil(afterMs), 0, 'afterMs');
+      // The caller cannot tell how far a failed transaction got. The broker retries what reached it.
+      if (acquisition.verdict?.transaction !== undefined) return;
+      await acquisition.settle({ disposition: 'release', delayMs, reason: formatReason(reason) });
+    },
+  };
+  const job = Object.assign(record, controls);
+  acquisitions.set(job, acquisition);
+  return job;
+}
+
+/** Returns the function that acknowledges `job` in a transaction, or undefined if it is not a job. */
+export function stageAck(
+  job: JobControls,
+): ((transaction: TransactionRef) => Promise<void>) | undefined {
+  const acquisition = acquisitions.get(job);
+  if (acquisition === undefined) return undefined;
+  staged.add(acquisition);
+  return (transaction) => acquisition.settle({ disposition: 'accept', transaction });
+}
+
+export function wasStaged(acquisition: Acquisition): boolean {
+  return staged.has(acquisition);
+}
+
+export function formatReason(reason: unknown): string {
+  return reason === undefined ? '' : describeError(reason).slice(0, maxReasonLength);
+}

@@ -1,0 +1,273 @@
+import {
+  type DescribeQueueResponse,
+  type QueuePartition,
+  queueService,
+} from '../../proto/generated/highwater/v1/queue.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { requireFeature } from '../../proto/model/feature-levels.ts';
+import { type QueueSettings, readQueueSettings } from '../../proto/model/queue-settings.ts';
+import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
+import type { CallLimits } from '../admin/admin-calls.ts';
+import {
+  type GroupReset,
+  type GroupResetStep,
+  partitionNames,
+  resolveReset,
+  withGroupCoordinator,
+} from '../admin/group-admin.ts';
+import type { ClientContext } from '../client-context.ts';
+import { withJson } from '../json.ts';
+import type { Topic } from '../typed/topic.ts';
+import { formatValue, invalidRequest, validateOptions } from '../validation.ts';
+import { creationDefaults, type QueueConfig, toSettingChanges } from './queue-config.ts';
+import { type RedriveOptions, type RedriveResult, redrive } from './redrive.ts';
+
+/** The argument of {@link QueueAdmin.createQueue}. */
+export interface QueueSpec extends QueueConfig {
+  /** The queue's name. Queues and consumer groups share one namespace. */
+  readonly name: string;
+  /** The topics whose records are the queue's jobs. */
+  readonly topics: readonly (string | Topic)[];
+  /**
+   * Succeeds without changing anything if the queue exists.
+   * @defaultValue false
+   */
+  readonly ifNotExists?: boolean;
+}
+
+/** A queue and its settings. */
+export interface QueueSummary {
+  /** The queue's name. */
+  readonly name: string;
+  /** The settings in effect. Without `describe-configs` on the group, these are just the defaults. */
+  readonly settings: QueueSettings;
+}
+
+/** The number of jobs in each state. All are undefined if a leader did not respond. */
+export interface JobCounts {
+  /** Jobs that wait for a worker or for their key, and offsets that the broker has not examined yet. */
+  readonly ready: number | undefined;
+  /** Jobs that a worker holds. */
+  readonly inFlight: number | undefined;
+  /** Jobs that wait for their delivery time or for a retry. */
+  readonly delayed: number | undefined;
+  /** Jobs that were rejected or ran out of attempts since the last reset. A redrive does not lower it. */
+  readonly dead: number | undefined;
+  /** The age of the oldest unfinished job in milliseconds, if there is one. */
+  readonly oldestAgeMs: number | undefined;
+}
+
+/** A queue's progress in one partition. */
+export interface QueuePartitionInfo extends JobCounts {
+  /** The topic name. */
+  readonly topic: string;
+  /** The partition number. */
+  readonly partition: number;
+  /** Every job before this offset is finished. */
+  readonly startOffset: bigint | undefined;
+}
+
+/** A worker of a queue, or a Kafka share consumer. */
+export interface QueueWorkerInfo {
+  /** The worker's ID. */
+  readonly member: string;
+  /** The `clientId` of its client. */
+  readonly clientId: string;
+  /** The IP address that it connects from. */
+  readonly clientHost: string;
+  /** The partitions that it receives from, as `topic/partition`. */
+  readonly assigned: readonly string[];
+}
+
+/** A queue with its workers, and its counts in total and by partition. */
+export interface QueueInfo extends QueueSummary, JobCounts {
+  /** The current workers. */
+  readonly workers: readonly QueueWorkerInfo[];
+  /** The partitions of the queue's topics. */
+  readonly partitions: readonly QueuePartitionInfo[];
+}
+
+/** The methods of {@link Admin} that manage queues. A missing queue causes `UNKNOWN_QUEUE`. */
+export interface QueueAdmin {
+  /**
+   * Creates a queue on existing topics.
+   * @throws `QUEUE_EXISTS` if the name is taken, unless `ifNotExists` is set.
+   */
+  createQueue(spec: QueueSpec, limits?: CallLimits): Promise<void>;
+  /** Changes the given settings of a queue, and leaves the others. */
+  alterQueue(name: string, changes: QueueConfig, limits?: CallLimits): Promise<void>;
+  /** Lists the queues, including Kafka's share groups, sorted by name. */
+  listQueues(limits?: CallLimits): Promise<QueueSummary[]>;
+  /** Returns a queue's settings, workers and counts. */
+  describeQueue(name: string, limits?: CallLimits): Promise<QueueInfo>;
+  /**
+   * Restarts a queue at another position in one topic, to replay or discard jobs.
+   * @throws `GROUP_NOT_EMPTY` while the queue has workers.
+   */
+  resetQueue(name: string, reset: GroupReset, limits?: CallLimits): Promise<GroupResetStep[]>;
+  /**
+   * Appends a queue's dead letters to the partitions that they came from, as new jobs. Other readers
+   * of those topics see them too. It continues where the last redrive ended, and uses `<name>.redrive`
+   * as a group and transactional ID to copy each letter once.
+   */
+  redriveQueue(name: string, options?: RedriveOptions, limits?: CallLimits): Promise<RedriveResult>;
+  /**
+   * Deletes a queue's settings and progress, but not its topics.
+   * @throws `GROUP_NOT_EMPTY` while the queue has workers.
+   */
+  deleteQueue(name: string, limits?: CallLimits): Promise<void>;
+}
+
+export function createQueueAdmin(context: ClientContext): QueueAdmin {
+  const { calls } = context;
+  return {
+    async createQueue(spec, limits) {
+      const { name, ifNotExists = false, ...options } = validateOptions(spec, 'queue');
+      checkRequest(context, name);
+      const config = new Map([...creationDefaults, ...toSettingChanges(options).set]);
+      try {
+        await calls.change(
+          queueService.createQueue,
+          { requestId: calls.requestId(), name, config, validateOnly: false },
+          limits,
+        );
+      } catch (caught) {
+        if (!ifNotExists || HighwaterError.from(caught).code !== 'QUEUE_EXISTS') throw caught;
+      }
+    },
+    async alterQueue(name, changes, limits) {
+      checkRequest(context, name);
+      await calls.change(
+        queueService.alterQueue,
+        { requestId: calls.requestId(), name, ...toSettingChanges(changes) },
+        limits,
+      );
+    },
+    async listQueues(limits) {
+      requireFeature(context.metadata.view.featureLevel, 'queues');
+      const found: QueueSummary[] = [];
+      for (;;) {
+        const page = await calls.call(
+          queueService.listQueues,
+          { after: found.at(-1)?.name ?? '' },
+          limits,
+        );
+        for (const { name, config } of page.queues)
+          found.push({ name, settings: readQueueSettings(config) });
+        if (!page.hasMore) return found;
+      }
+    },
+    describeQueue: (name, limits) => describeQueue(context, name, limits),
+    resetQueue: (name, reset, limits = {}) => resetQueue(context, name, reset, limits),
+    redriveQueue: async (name, options = {}, limits = {}) =>
+      redrive(context, await describeQueue(context, name, limits), options, limits),
+    async deleteQueue(name, limits) {
+      try {
+        const { revision } = await callCoordinator(
+          context,
+          queueService.deleteQueue,
+          { requestId: calls.requestId(), name },
+          limits,
+        );
+        await calls.awaitRevision(revision);
+      } catch (caught) {
+        const { code, mayHaveBeenApplied } = HighwaterError.from(caught);
+        // An earlier attempt may have deleted the queue and lost its response.
+        if (code !== 'UNKNOWN_QUEUE' || !mayHaveBeenApplied) throw caught;
+      }
+    },
+  };
+}
+
+function checkRequest({ metadata }: ClientContext, name: string): void {
+  if (typeof name !== 'string')
+    throw invalidRequest(`queue name ${formatValue(name)}: expected a string`);
+  requireFeature(metadata.view.featureLevel, 'queues');
+}
+
+function callCoordinator<Request extends { readonly name: string }, Response>(
+  context: ClientContext,
+  method: UnaryMethod<Request, Response>,
+  request: Request,
+  limits: CallLimits = {},
+): Promise<Response> {
+  checkRequest(context, request.name);
+  return withGroupCoordinator(context, request.name, limits, (coordinator, timeoutMs) =>
+    coordinator.call(method, request, timeoutMs),
+  );
+}
+
+async function describeQueue(
+  context: ClientContext,
+  name: string,
+  limits?: CallLimits,
+): Promise<QueueInfo> {
+  return toQueueInfo(await callCoordinator(context, queueService.describeQueue, { name }, limits));
+}
+
+async function resetQueue(
+  context: ClientContext,
+  name: string,
+  reset: GroupReset,
+  limits: CallLimits,
+): Promise<GroupResetStep[]> {
+  const { partitions } = await describeQueue(context, name, limits);
+  return withGroupCoordinator(context, name, limits, async (coordinator, timeoutMs, signal) => {
+    const { positions } = await resolveReset(context, { reset, timeoutMs, signal });
+    const { topic, dryRun } = reset;
+    const offsets = positions.map(({ partition, start }) => ({
+      topic,
+      partition,
+      offset: start.offset,
+    }));
+    if (dryRun !== true)
+      await coordinator.call(queueService.resetQueue, { name, offsets }, timeoutMs);
+    const before = new Map(
+      partitions
+        .filter((info) => info.topic === topic)
+        .map((info) => [info.partition, info.startOffset]),
+    );
+    return offsets.map(({ partition, offset }) =>
+      withJson({ topic, partition, from: before.get(partition), to: BigInt(offset) }),
+    );
+  });
+}
+
+function toQueueInfo({ name, config, members, partitions }: DescribeQueueResponse): QueueInfo {
+  const known = partitions.flatMap(({ counts }) => counts ?? []);
+  const isComplete = known.length === partitions.length;
+  const total = (state: Exclude<keyof JobCounts, 'oldestAgeMs'>) =>
+    isComplete ? known.reduce((sum, counts) => sum + counts[state], 0) : undefined;
+  const agesMs = known.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
+  return {
+    name,
+    settings: readQueueSettings(config),
+    ready: total('ready'),
+    inFlight: total('inFlight'),
+    delayed: total('delayed'),
+    dead: total('dead'),
+    oldestAgeMs:
+      isComplete && agesMs.length > 0 ? agesMs.reduce((a, b) => Math.max(a, b)) : undefined,
+    workers: members.map(({ memberId, clientId, remoteHost, assigned }) => ({
+      member: memberId,
+      clientId,
+      clientHost: remoteHost,
+      assigned: partitionNames(assigned),
+    })),
+    partitions: partitions.map(toPartitionInfo),
+  };
+}
+
+function toPartitionInfo({ topic, partition, counts }: QueuePartition): QueuePartitionInfo {
+  const { ready, inFlight, delayed, dead, oldestAgeMs } = counts ?? {};
+  return withJson({
+    topic,
+    partition,
+    startOffset: counts && BigInt(counts.startOffset),
+    ready,
+    inFlight,
+    delayed,
+    dead,
+    oldestAgeMs,
+  });
+}

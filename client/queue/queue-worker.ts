@@ -1,0 +1,352 @@
+/** The public API of a queue worker: handlers, iteration and shutdown. */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { requireFeature } from '../../proto/model/feature-levels.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
+import type { ClientContext } from '../client-context.ts';
+import { isRetriable } from '../errors.ts';
+import { EventLoopGuard } from '../reader/event-loop-guard.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
+import { decodeRecord, Topic, topicNameOf } from '../typed/topic.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateCount,
+  validateList,
+  validateOptions,
+} from '../validation.ts';
+import { abortError, interruptible, sleep } from '../waiting.ts';
+import type { Verdict } from './acknowledger.ts';
+import type { Acquisition } from './acquisition.ts';
+import { HeldRecords } from './held-records.ts';
+import { createJob, formatReason, type Job, wasStaged } from './job.ts';
+import { runMembership } from './queue-membership.ts';
+import { Receiver } from './receiver.ts';
+import type { WorkerContext } from './worker-context.ts';
+
+/** Options for {@link Client.queue}. */
+export interface QueueWorkerOptions<T extends string | Topic = string> {
+  /**
+   * How to decode each of the queue's topics: a result of {@link defineTopic}, or a name for raw
+   * records. A job that does not match its definition is rejected. A job from a topic that is not
+   * listed is returned to the queue, and ends the worker with `INVALID_CONFIG`.
+   * @defaultValue all jobs are raw records
+   */
+  readonly topics?: readonly T[];
+  /**
+   * How many jobs to hold in reserve, capped at 10,000 and 16 MiB. This speeds up very short jobs,
+   * but keeps them from other workers.
+   * @defaultValue 0
+   */
+  readonly prefetch?: number;
+  /**
+   * How long a job may stay unsettled, in milliseconds. Then its signal aborts and the attempt fails.
+   * @defaultValue 1800000 (30 minutes)
+   */
+  readonly jobTimeoutMs?: number;
+  /**
+   * How long {@link QueueWorker.close} waits for jobs in progress, in milliseconds.
+   * @defaultValue 30000
+   */
+  readonly closeTimeoutMs?: number;
+  /** Closes the worker. Its run or loop then fails with `CANCELLED`. */
+  readonly signal?: AbortSignal;
+}
+
+/** Options for {@link QueueWorker.run}. */
+export interface QueueRunOptions {
+  /**
+   * How many handlers may run at once, capped at 10,000.
+   * @defaultValue 1
+   */
+  readonly concurrency?: number;
+}
+
+/** Handles one job. A returned promise is awaited. `signal` is the job's own. */
+export type JobHandler<Item = ReadRecord> = (job: Job<Item>, signal: AbortSignal) => unknown;
+
+const maxJobs = 10_000;
+/** How long closing waits for the coordinator after the jobs are done. */
+const leaveGraceMs = 3_000;
+
+/**
+ * Receives the jobs of a queue and renews their locks. Created by {@link Client.queue}.
+ *
+ * Either call {@link run} or iterate it, once. Delivery is at least once.
+ */
+export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>, AsyncDisposable {
+  readonly #context: WorkerContext;
+  readonly #topics: ReadonlyMap<string, string | Topic> | undefined;
+  readonly #closeTimeoutMs: number;
+  readonly #signal: AbortSignal | undefined;
+  readonly #onClosed: () => void;
+  readonly #held: HeldRecords;
+  readonly #receiver: Receiver;
+  readonly #guard: EventLoopGuard;
+  readonly #leaving = new AbortController();
+  readonly #closed = new AbortController();
+  #membership: Promise<void> | undefined;
+  #handlers: Promise<unknown> | undefined;
+  #closing: Promise<void> | undefined;
+  #failure: { readonly error: unknown } | undefined;
+
+  /** @internal */
+  constructor(
+    context: ClientContext,
+    queue: string,
+    options: QueueWorkerOptions<string | Topic>,
+    onClosed: () => void,
+  ) {
+    const settings = workerSettings(queue, options);
+    requireFeature(context.metadata.view.featureLevel, 'queues');
+    this.#context = {
+      ...context,
+      queue,
+      memberId: context.runtime.random.uuid(),
+      signal: this.#closed.signal,
+      fail: (error) => this.#fail(error),
+    };
+    this.#topics = settings.topics;
+    this.#closeTimeoutMs = settings.closeTimeoutMs;
+    this.#signal = options.signal;
+    this.#onClosed = onClosed;
+    this.#held = new HeldRecords(this.#context, settings, () => this.#receiver.receiveSoon());
+    this.#receiver = new Receiver(this.#context, this.#held);
+    this.#guard = new EventLoopGuard(context.runtime.clock);
+    if (this.#signal?.aborted === true) this.#onAbort();
+    else if (this.#signal !== undefined) listenForAbort(this.#signal, this.#onAbort);
+  }
+
+  /** This worker's ID, as shown by `highwater queue describe --workers`. */
+  get member(): string {
+    return this.#context.memberId;
+  }
+
+  /**
+   * Calls `handler` for every job, and resolves when the worker has closed. Unless the handler
+   * settles the job itself, returning acknowledges it and throwing retries it. Throwing a
+   * {@link NonRetriableError} rejects it.
+   *
+   * @throws `UNKNOWN_QUEUE`, `PERMISSION_DENIED` or another error that stops the worker from
+   * receiving. A handler's error never ends the run.
+   */
+  async run(handler: JobHandler<Item>, options: QueueRunOptions = {}): Promise<void> {
+    if (typeof handler !== 'function')
+      throw invalidRequest(`run ${formatValue(handler)}: expected a function that handles one job`);
+    const { concurrency = 1 } = validateOptions(options, 'run');
+    rejectUnknownOptions(options, { concurrency }, 'run');
+    const length = Math.min(maxJobs, validateCount(concurrency, 1, 'concurrency'));
+    this.#start();
+    this.#handlers = Promise.all(
+      Array.from({ length }, async () => {
+        for await (const acquisition of this.#acquisitions())
+          await this.#handle(acquisition, handler);
+      }),
+    );
+    await new Promise<void>((resolve) => listenForAbort(this.#leaving.signal, resolve));
+    await this.#finish();
+  }
+
+  /**
+   * Iterates the jobs, which you must settle yourself, in any order. Leaving the loop retries those
+   * that are still unsettled, and closes the worker.
+   */
+  [Symbol.asyncIterator](): AsyncIterator<Job<Item>> {
+    this.#start();
+    return interruptible(this.#jobs(), () => {
+      this.#held.releaseTaken('the loop ended before the job was settled');
+      return this.close();
+    });
+  }
+
+  /**
+   * Takes no more jobs, waits for those in progress, and leaves the queue. Jobs that were not started
+   * go back without losing an attempt. After `closeTimeoutMs`, the remaining jobs are aborted and
+   * retried. Do not await this in a handler, or in a loop that has unsettled jobs.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  /** Calls {@link close}, for `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  #start(): void {
+    if (this.#closing !== undefined)
+      throw this.#failure?.error ?? new HighwaterError('CLOSED', 'the worker is closed');
+    if (this.#membership !== undefined)
+      throw invalidRequest(
+        'the worker is already running; call client.queue() again for another one',
+      );
+    this.#membership = runMembership(this.#context, this.#leaving.signal, (assigned) =>
+      this.#receiver.assign(assigned),
+    );
+  }
+
+  /** Yields the records that may be started, until the worker closes. */
+  async *#acquisitions(): AsyncGenerator<Acquisition> {
+    for (;;) {
+      const acquisition = await this.#held.take();
+      if (acquisition === undefined) return;
+      for (
+        let pause = this.#guard.pendingYield();
+        pause !== undefined;
+        pause = this.#guard.pendingYield()
+      )
+        await pause;
+      const { topic } = acquisition.received.record;
+      if (this.#topics?.has(topic) === false)
+        this.#fail(
+          new HighwaterError(
+            'INVALID_CONFIG',
+            `queue "${this.#context.queue}" delivers topic "${topic}"; add it to the worker's topics`,
+          ),
+        );
+      if (acquisition.isExpired || this.#closing !== undefined)
+        acquisition.abandon('return', 'the job was not started');
+      if (acquisition.isHeld) yield acquisition;
+    }
+  }
+
+  async *#jobs(): AsyncGenerator<Job<Item>> {
+    const { runtime, queue } = this.#context;
+    for await (const acquisition of this.#acquisitions()) {
+      const endSpan = runtime.tracing?.startProcess(queue, acquisition.received.record);
+      try {
+        const job = await this.#decode(acquisition).catch((caught: unknown) =>
+          this.#onJobFailed(acquisition, caught),
+        );
+        if (job !== undefined) yield job;
+      } finally {
+        endSpan?.();
+      }
+    }
+    await this.#finish();
+  }
+
+  async #decode(acquisition: Acquisition): Promise<Job<Item>> {
+    const { record } = acquisition.received;
+    const topic = this.#topics?.get(record.topic);
+    const item: object = topic instanceof Topic ? await decodeRecord(topic, record) : record;
+    return createJob(item as Item & object, acquisition);
+  }
+
+  async #handle(acquisition: Acquisition, handler: JobHandler<Item>): Promise<void> {
+    const { runtime, queue, counters } = this.#context;
+    const { record, attempt } = acquisition.received;
+    const handle = async (): Promise<void> => {
+      await handler(await this.#decode(acquisition), acquisition.signal);
+    };
+    if (attempt > 1) counters.handlerRetries++;
+    try {
+      await (runtime.tracing?.process(queue, record, handle) ?? handle());
+      counters.recordsHandled++;
+      // A handler that swallowed the error of its transaction has not done the job.
+      this.#settle(
+        acquisition,
+        wasStaged(acquisition)
+          ? { disposition: 'release', reason: 'the transaction did not commit' }
+          : { disposition: 'accept' },
+      );
+    } catch (caught) {
+      this.#onJobFailed(acquisition, caught);
+    }
+  }
+
+  #onJobFailed(acquisition: Acquisition, err: unknown): undefined {
+    const { log, queue } = this.#context;
+    const {
+      record: { topic, partition, offset },
+      attempt,
+      maxAttempts,
+    } = acquisition.received;
+    const reason = formatReason(err);
+    const message = `Attempt ${attempt} of ${maxAttempts} failed for offset ${offset} of ${topic}/${partition} in queue "${queue}": ${reason}`;
+    const fields = { group: queue, topic, partition, offset: String(offset), attempt, err };
+    log.debug(message, fields);
+    log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
+    this.#settle(acquisition, { disposition: isPermanent(err) ? 'reject' : 'release', reason });
+  }
+
+  /** Settles a job unless its handler has. The next job does not wait for the confirmation. */
+  #settle(acquisition: Acquisition, verdict: Verdict): void {
+    if (acquisition.verdict !== undefined) return;
+    const { log, queue } = this.#context;
+    acquisition.settle(verdict).catch((caught: unknown) => {
+      const err = HighwaterError.from(caught);
+      log.warnPeriodically(
+        'HIGHWATER_JOB_LOST',
+        `A job of queue "${queue}" may run again: ${err.message}`,
+        { group: queue, err },
+      );
+    });
+  }
+
+  readonly #onAbort = (): void => {
+    if (this.#signal !== undefined) this.#fail(abortError(this.#signal));
+  };
+
+  #fail(error: unknown): void {
+    if (this.#closing === undefined) this.#failure = { error };
+    void this.close();
+  }
+
+  async #finish(): Promise<void> {
+    await this.close();
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  async #close(): Promise<void> {
+    const timeout = (ms: number) =>
+      sleep(this.#context.runtime.clock, ms, this.#closed.signal).catch(() => undefined);
+    this.#signal?.removeEventListener('abort', this.#onAbort);
+    // Leaving first lets other workers take over the partitions while this one finishes its jobs.
+    this.#leaving.abort();
+    this.#held.stop();
+    const drained = Promise.all([this.#handlers, this.#receiver.drain()]).then(() =>
+      this.#held.drain(),
+    );
+    await Promise.race([drained, timeout(this.#closeTimeoutMs)]);
+    await Promise.race([this.#membership, timeout(leaveGraceMs)]);
+    this.#closed.abort();
+    this.#held.close();
+    this.#guard.close();
+    await this.#receiver.close();
+    this.#onClosed();
+  }
+}
+
+/**
+ * Whether further attempts would fail too. The `retriable` flag of a HighwaterError is about
+ * repeating one request, so an aborted transaction or a closed producer must not make a job dead.
+ */
+function isPermanent(error: unknown): boolean {
+  return error instanceof HighwaterError ? error.code === 'SCHEMA_MISMATCH' : !isRetriable(error);
+}
+
+function workerSettings(queue: string, options: QueueWorkerOptions<string | Topic>) {
+  if (typeof queue !== 'string' || queue === '')
+    throw invalidRequest(`queue ${formatValue(queue)}: expected the name of a queue`);
+  const {
+    topics,
+    prefetch = 0,
+    jobTimeoutMs = 1_800_000,
+    closeTimeoutMs = 30_000,
+    signal,
+  } = validateOptions(options, 'queue');
+  rejectUnknownOptions(
+    options,
+    { topics, prefetch, jobTimeoutMs, closeTimeoutMs, signal },
+    'queue',
+  );
+  validateList(topics ?? [], 'topics');
+  return {
+    topics: topics && new Map(topics.map((topic) => [topicNameOf(topic), topic])),
+    prefetch: Math.min(maxJobs, validateCount(prefetch, 0, 'prefetch')),
+    jobTimeoutMs: validateCount(jobTimeoutMs, 1, 'jobTimeoutMs'),
+    closeTimeoutMs: validateCount(closeTimeoutMs, 0, 'closeTimeoutMs'),
+  };
+}

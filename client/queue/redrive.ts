@@ -1,0 +1,220 @@
+/**
+ * Copies a queue's dead letters back to their partitions. Each transaction commits a chunk of copies
+ * with the position after it, so an interrupted redrive can be repeated without creating duplicates.
+ */
+import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
+import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import type { PartitionNumber } from '../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../proto/model/offset.ts';
+import type { QueueSettings } from '../../proto/model/queue-settings.ts';
+import type { CallLimits } from '../admin/admin-calls.ts';
+import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
+import type { PartitionRef } from '../admin/reassignments.ts';
+import type { ClientContext } from '../client-context.ts';
+import {
+  fetchCommittedOffsets,
+  type GroupCoordinatorClient,
+} from '../consumer/group-coordinator-client.ts';
+import { formatPartition, type TopicView } from '../metadata/cluster-view.ts';
+import { Producer } from '../producer/producer.ts';
+import { estimateRecordBytes, type ProducerRecord } from '../producer/producer-record.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
+import { Reader } from '../reader/reader.ts';
+import {
+  invalidRequest,
+  rejectUnknownOptions,
+  validateCount,
+  validateOptions,
+} from '../validation.ts';
+import { throwIfAborted } from '../waiting.ts';
+
+/** Options for {@link QueueAdmin.redriveQueue}. */
+export interface RedriveOptions {
+  /**
+   * The most dead letters to send back.
+   * @defaultValue all that exist when the call begins
+   */
+  readonly limit?: number | undefined;
+  /**
+   * Counts the dead letters without sending them.
+   * @defaultValue false
+   */
+  readonly dryRun?: boolean;
+}
+
+/** The result of {@link QueueAdmin.redriveQueue}. */
+export interface RedriveResult {
+  /** Dead letters that became jobs again. */
+  readonly redriven: number;
+  /** Records from elsewhere, and dead letters that were too large to keep their origin or content. */
+  readonly skipped: number;
+}
+
+interface RedrivenQueue {
+  readonly name: string;
+  readonly settings: QueueSettings;
+  readonly partitions: readonly PartitionRef[];
+}
+
+interface RedriveTask {
+  readonly queue: RedrivenQueue;
+  /** Holds the position in the dead-letter topic. */
+  readonly group: string;
+  readonly coordinator: GroupCoordinatorClient;
+  /** Undefined in a dry run. */
+  readonly producer: Producer | undefined;
+  readonly limit: number;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+const maxChunkBytes = 1024 * 1024;
+
+export function redrive(
+  context: ClientContext,
+  queue: RedrivenQueue,
+  options: RedriveOptions,
+  limits: CallLimits,
+): Promise<RedriveResult> {
+  rejectUnknownOptions(
+    validateOptions(options, 'redrive'),
+    { limit: true, dryRun: true },
+    'redrive',
+  );
+  const limit =
+    options.limit === undefined
+      ? Number.POSITIVE_INFINITY
+      : validateCount(options.limit, 1, 'limit');
+  const { deadLetter } = queue.settings;
+  if (deadLetter === undefined)
+    throw invalidRequest(
+      `queue "${queue.name}" has no dead-letter topic, or you are not allowed to describe its configs`,
+    );
+  const group = `${queue.name}.redrive`;
+  return withGroupCoordinator(context, group, limits, async (coordinator, timeoutMs, signal) => {
+    const producer =
+      options.dryRun === true
+        ? undefined
+        : new Producer(
+            context,
+            { transactionalId: group, deliveryTimeoutMs: timeoutMs },
+            () => undefined,
+          );
+    try {
+      return await new Redrive(context, {
+        queue,
+        group,
+        coordinator,
+        producer,
+        limit,
+        timeoutMs,
+        signal,
+      }).run(deadLetter);
+    } finally {
+      await producer?.close();
+    }
+  });
+}
+
+class Redrive {
+  readonly #context: ClientContext;
+  readonly #task: RedriveTask;
+  /** Whoever can write dead letters can forge their origin, so only these partitions are written. */
+  readonly #origins: ReadonlyMap<string, PartitionRef>;
+  readonly #result = { redriven: 0, skipped: 0 };
+
+  constructor(context: ClientContext, task: RedriveTask) {
+    this.#context = context;
+    this.#task = task;
+    this.#origins = new Map(task.queue.partitions.map((ref) => [formatPartition(ref), ref]));
+  }
+
+  async run(deadLetter: string): Promise<RedriveResult> {
+    const { group, coordinator, producer, limit, timeoutMs, signal } = this.#task;
+    // An empty transaction fences any other redrive, so the positions cannot change once read.
+    await producer?.transaction(() => undefined);
+    const committed = await fetchCommittedOffsets(coordinator, { group, generation: 0 }, []);
+    // The ends are fixed first, so that a job which dies again at once is not redriven twice.
+    const { topic, positions } = await resolveReset(this.#context, {
+      reset: { topic: deadLetter, to: 'latest' },
+      timeoutMs,
+      signal,
+    });
+    for (const { partition, start: end } of positions) {
+      const from =
+        committed.find((entry) => entry.topicId === topic.topicId && entry.partition === partition)
+          ?.position?.offset ?? 0;
+      if (from < end.offset && this.#result.redriven < limit)
+        await this.#copyRange(topic, partition, from, end.offset);
+    }
+    return this.#result;
+  }
+
+  async #copyRange(
+    { name, topicId }: TopicView,
+    partition: PartitionNumber,
+    from: number,
+    to: number,
+  ): Promise<void> {
+    const { limit, signal } = this.#task;
+    const range = { from: { offset: BigInt(from) }, to: { offset: BigInt(to) } };
+    const letters = new Reader(
+      this.#context,
+      { topic: name, partition, ...range, onOutOfRange: 'earliest', signal },
+      () => undefined,
+    );
+    const jobs: ProducerRecord[] = [];
+    let bytes = 0;
+    let progress: OffsetCommit | undefined;
+    for await (const letter of letters) {
+      if (progress !== undefined && bytes >= maxChunkBytes) {
+        await this.#commit(jobs.splice(0), progress);
+        bytes = 0;
+      }
+      const position = {
+        offset: offset(Number(letter.offset) + 1),
+        leaderEpoch: leaderEpoch(letter.leaderEpoch),
+      };
+      progress = { topicId, topic: '', partition, position, note: '' };
+      bytes += estimateRecordBytes(letter);
+      const job = this.#toJob(letter);
+      if (job !== undefined) jobs.push(job);
+      this.#result[job === undefined ? 'skipped' : 'redriven']++;
+      if (this.#result.redriven >= limit) break;
+    }
+    throwIfAborted(signal);
+    if (progress !== undefined) await this.#commit(jobs, progress);
+  }
+
+  #toJob(letter: ReadRecord): ProducerRecord | undefined {
+    const fact = (name: string) => letter.header(deadLetterHeaderPrefix + name)?.toString() ?? '';
+    const origin = this.#origins.get(`${fact('topic')}/${fact('partition')}`);
+    if (origin === undefined || fact('group') !== this.#task.queue.name) return undefined;
+    // This letter only points to a job that was too large to copy.
+    if (fact('omitted') !== '') return undefined;
+    const headers = letter.headers.filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix));
+    return {
+      topic: origin.topic,
+      partition: origin.partition,
+      key: letter.key,
+      value: letter.value,
+      headers,
+    };
+  }
+
+  async #commit(jobs: ProducerRecord[], progress: OffsetCommit): Promise<void> {
+    const { producer, coordinator, group, timeoutMs } = this.#task;
+    await producer?.transaction(async (tx) => {
+      await tx.sendBatch(jobs);
+      tx.stage({
+        async send(transaction) {
+          const [error] = await coordinator.commit(
+            { group, member: '', generation: 0, offsets: [progress], transaction },
+            timeoutMs,
+          );
+          if (error !== undefined) throw error;
+        },
+      });
+    });
+  }
+}

@@ -1,0 +1,22 @@
+import type { HighwaterError } from '../../proto/model/errors.ts';
+import type { ClientContext } from '../client-context.ts';
+import { describeCause } from '../client-log.ts';
+
+/** What the components of one queue worker share. */
+export interface WorkerContext extends ClientContext {
+  readonly queue: string;
+  readonly memberId: string;
+  /** Aborts when the worker has closed, which cancels all of its requests. */
+  readonly signal: AbortSignal;
+  /** Closes the worker because of an error that retrying cannot fix. */
+  readonly fail: (error: unknown) => void;
+}
+
+export function warnStalled(
+  { log, queue }: WorkerContext,
+  activity: string,
+  err: HighwaterError,
+): void {
+  const message = `A worker of queue "${queue}" is still trying to ${activity}: ${describeCause(err)}`;
+  log.warnPeriodically('HIGHWATER_QUEUE_STALLED', message, { group: queue, err });
+}

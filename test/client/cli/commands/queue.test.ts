@@ -1,0 +1,68 @@
+import { describe, expect, it } from 'vitest';
+import type { Command } from '../../../../client/cli/command.ts';
+import { produceCommand } from '../../../../client/cli/commands/produce.ts';
+import {
+  queueAlterCommand,
+  queueCreateCommand,
+  queueDeleteCommand,
+  queueDescribeCommand,
+  queueListCommand,
+  queueRedriveCommand,
+  queueResetCommand,
+} from '../../../../client/cli/commands/queue.ts';
+import { startQueue } from '../../queue/queue-cluster.ts';
+import { runSimulated } from '../../support/run-command.ts';
+
+async function setUp() {
+  const q = await startQueue();
+  const cli = async (command: Command, line = '', input = '') => {
+    const { out, err } = await runSimulated(q, command, line, input);
+    return out + err;
+  };
+  return { q, cli };
+}
+
+describe('highwater queue', () => {
+  it('creates, alters and deletes a queue', async () => {
+    const { cli } = await setUp();
+    expect(await cli(queueCreateCommand, 'sms')).toContain('--topic is required');
+    expect(await cli(queueCreateCommand, 'sms --topic jobs --order key --lock 1m')).toContain(
+      'Created',
+    );
+    expect(await cli(queueCreateCommand, 'sms --topic jobs --if-not-exists')).toBe(
+      'Queue "sms" exists.\n',
+    );
+    expect(await cli(queueAlterCommand, 'sms')).toContain('nothing to change');
+    await cli(queueAlterCommand, 'sms --attempts 9 --reset queue.order');
+    expect(JSON.parse(await cli(queueDescribeCommand, 'sms --settings --json'))).toMatchObject({
+      attempts: 9,
+      order: 'none',
+      lockMs: 60_000,
+      backoffMs: 1_000,
+      delays: true,
+    });
+    expect(await cli(queueRedriveCommand, 'sms')).toContain('has no dead-letter topic');
+    await cli(queueDeleteCommand, 'sms --yes');
+    expect(await cli(queueListCommand)).not.toContain('sms');
+  });
+
+  it('counts, redrives and discards jobs', async () => {
+    const { q, cli } = await setUp();
+    await cli(produceCommand, 'jobs --delay 1h', 'later\n');
+    await q.send('a', 'b', 'c');
+    const { job, leave } = await q.take();
+    expect(await cli(queueListCommand)).toMatch(/mail +jobs +1 +2 +1 +1 +0 +\d+/);
+    expect(await cli(queueDescribeCommand, 'mail --workers')).toContain('jobs/0');
+    await q.run(job.reject());
+    await leave();
+    await q.until(async () => (await q.read('dead')).length === 1);
+    expect(await cli(queueRedriveCommand, 'mail')).toBe(
+      'Sent 1 dead letter back to queue "mail".\n',
+    );
+    await cli(queueResetCommand, 'mail jobs --to latest');
+    expect(JSON.parse(await cli(queueDescribeCommand, 'mail --json'))).toMatchObject({
+      ready: 0,
+      delayed: 0,
+    });
+  });
+});

@@ -1,0 +1,168 @@
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { defineTopic, type Job, NonRetriableError } from '../../../client/index.ts';
+import { startQueue } from './queue-cluster.ts';
+
+const label = (job: Job) => `${job.text()}#${job.attempt}`;
+
+describe('QueueWorker.run', () => {
+  it('acknowledges, retries or rejects each job according to its handler', async () => {
+    const q = await startQueue({ attempts: 2 });
+    await q.send('ok', 'flaky', 'broken', 'invalid');
+    const seen: string[] = [];
+    void q.client.queue('mail').run(
+      (job) => {
+        seen.push(label(job));
+        if (job.text() === 'invalid') throw new NonRetriableError('no address');
+        if (job.text() === 'broken' || label(job) === 'flaky#1') throw new Error('busy');
+      },
+      { concurrency: 4 },
+    );
+    await q.drained();
+    expect(seen.sort()).toEqual([
+      'broken#1',
+      'broken#2',
+      'flaky#1',
+      'flaky#2',
+      'invalid#1',
+      'ok#1',
+    ]);
+    const errors = (await q.read('dead')).map((letter) =>
+      String(letter.header('highwater.dead-letter.error')),
+    );
+    expect(errors.sort()).toEqual(['Error: busy', 'NonRetriableError: no address']);
+  });
+
+  it('renews the locks of slow jobs, and returns those beyond its concurrency', async () => {
+    const q = await startQueue({ attempts: 1 }, 3);
+    await q.send('a', 'b', 'c');
+    const seen: string[] = [];
+    void q.client.queue('mail').run(async (job) => {
+      await q.pause(1_500);
+      seen.push(label(job));
+    });
+    await q.until(() => seen.length === 1);
+    await q.run(q.pause(700));
+    expect(await q.describe()).toMatchObject({ inFlight: 1, ready: 1 });
+    await q.drained();
+    expect(seen.sort()).toEqual(['a#1', 'b#1', 'c#1']);
+    expect(await q.describe()).toMatchObject({ dead: 0 });
+  });
+
+  it('aborts a job whose leader dies, and receives it again from the next', async () => {
+    const q = await startQueue({}, 3);
+    await q.send('a');
+    const signals: AbortSignal[] = [];
+    void q.client
+      .queue('mail')
+      .run((_job, signal) => (signals.push(signal) === 1 ? q.pause(60_000) : undefined), {
+        concurrency: 2,
+      });
+    await q.until(() => signals.length === 1);
+    const { partitions } = await q.run(q.client.admin.describeTopic('jobs'));
+    q.cluster.node(partitions[0]?.leader ?? 0)?.kill();
+    await q.drained();
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+  });
+
+  it('decodes typed jobs, holds back delayed ones and rejects invalid ones', async () => {
+    const q = await startQueue();
+    const topic = defineTopic({ name: 'jobs', value: z.object({ to: z.string() }) });
+    await q.run(
+      q.producer.send({
+        topic,
+        value: { to: 'later' },
+        deliverAt: new Date(q.clock.wall() + 3_000),
+      }),
+    );
+    await q.send('{}', '{"to":"now"}');
+    const seen: string[] = [];
+    void q.client.queue('mail', { topics: [topic] }).run((job) => seen.push(job.value.to));
+    await q.drained();
+    expect(seen).toEqual(['now', 'later']);
+    expect((await q.read('dead')).map((letter) => letter.text())).toEqual(['{}']);
+    await expect(q.producer.send({ topic: 'jobs', deliverAt: new Date('never') })).rejects.toThrow(
+      'deliverAt Invalid Date',
+    );
+  });
+
+  it('fails for a missing queue or an unlisted topic, without using an attempt', async () => {
+    const q = await startQueue();
+    await q.send('a');
+    await expect(q.run(q.client.queue('mial').run(label))).rejects.toMatchObject({
+      code: 'UNKNOWN_QUEUE',
+    });
+    await expect(
+      q.run(q.client.queue('mail', { topics: ['other'] }).run(label)),
+    ).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
+    expect(label((await q.take()).job)).toBe('a#1');
+  });
+
+  it('retries a job whose transaction aborted, even if the handler ignores that', async () => {
+    const q = await startQueue();
+    await q.send('a');
+    void q.client.queue('mail').run((job) =>
+      q.producer
+        .transaction(async (tx) => {
+          tx.ack(job);
+          await tx.send({ topic: 'results', value: label(job) });
+          if (job.attempt === 1) throw new Error('abort');
+        })
+        .catch(() => undefined),
+    );
+    await q.drained();
+    expect((await q.read('results')).map((record) => record.text())).toEqual(['a#2']);
+  });
+});
+
+describe('QueueWorker iteration', () => {
+  it('retries an unsettled job when the loop is left, and refuses late and repeated calls', async () => {
+    const q = await startQueue();
+    await q.send('a');
+    const first = await q.take();
+    await first.leave();
+    await expect(first.job.ack()).rejects.toMatchObject({ code: 'RECORD_NOT_ACQUIRED' });
+    await q.run((await q.take()).job.retry({ afterMs: 2_000 }));
+    await q.run(q.pause(1_000));
+    expect(await q.describe()).toMatchObject({ delayed: 1 });
+    const { job } = await q.take();
+    expect(label(job)).toBe('a#3');
+    await q.run(job.ack());
+    await expect(job.ack()).rejects.toMatchObject({ code: 'RECORD_FINISHED' });
+  });
+
+  it('gives up a job after jobTimeoutMs, which aborts a transaction that acknowledges it', async () => {
+    const q = await startQueue();
+    await q.send('a');
+    const { job } = await q.take(q.client.queue('mail', { jobTimeoutMs: 500 }));
+    expect(label((await q.take()).job)).toBe('a#2');
+    await expect(q.run(q.producer.transaction((tx) => tx.ack(job)))).rejects.toThrow(
+      'exceeded jobTimeoutMs',
+    );
+  });
+});
+
+describe('QueueWorker.close', () => {
+  it.each([
+    ['finishes the running job', 5_000, ['b#1']],
+    ['gives up the running job after closeTimeoutMs', 100, ['a#2', 'b#1']],
+  ])(
+    '%s, and returns prefetched ones with all their attempts',
+    async (_title, closeTimeoutMs, expected) => {
+      const q = await startQueue({ lockMs: 600_000 });
+      await q.send('a', 'b');
+      const worker = q.client.queue('mail', { prefetch: 5, closeTimeoutMs });
+      await q.run(
+        worker.run(() => {
+          void worker.close();
+          return q.pause(2_000);
+        }),
+      );
+      expect(await q.describe()).toMatchObject({ workers: [], inFlight: 0 });
+      const seen: string[] = [];
+      void q.client.queue('mail').run((job) => seen.push(label(job)));
+      await q.drained();
+      expect(seen.sort()).toEqual(expected);
+    },
+  );
+});

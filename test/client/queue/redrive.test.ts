@@ -1,0 +1,27 @@
+import { describe, expect, it } from 'vitest';
+import { startQueue } from './queue-cluster.ts';
+
+describe('redriveQueue', () => {
+  it('sends each dead letter back once, and never to a topic outside the queue', async () => {
+    const q = await startQueue();
+    const redrive = (options = {}) => q.client.admin.redriveQueue('mail', options);
+    const forged = Object.entries({ group: 'mail', topic: 'results', partition: '0' }).map(
+      ([name, value]) => [`highwater.dead-letter.${name}`, value] as const,
+    );
+    await q.run(q.producer.send({ topic: 'dead', value: 'forged', headers: forged }));
+    expect(await q.run(redrive())).toEqual({ redriven: 0, skipped: 1 });
+    await q.send('a', 'b', 'c');
+    const worker = q.client.queue('mail');
+    void worker.run((job) => job.reject());
+    await q.drained();
+    await q.run(worker.close());
+
+    expect(await q.run(redrive({ dryRun: true }))).toEqual({ redriven: 3, skipped: 0 });
+    expect(await q.run(redrive({ limit: 1 }))).toMatchObject({ redriven: 1 });
+    await q.run(Promise.allSettled([redrive(), redrive()]));
+    expect(await q.run(redrive())).toMatchObject({ redriven: 0 });
+    const jobs = await q.read('jobs');
+    expect(jobs.map((job) => job.text()).join('')).toBe('abcabc');
+    expect(jobs.flatMap(({ headers }) => headers)).toEqual([]);
+  });
+});
