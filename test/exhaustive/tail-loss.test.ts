@@ -6,14 +6,11 @@ describe.each(['all', 'semi-sync'] as const)(
   (acks) => {
     const options = { acks, replicas: 3, copies: 2, maxRecords: 2, maxEpoch: 3 };
 
-    it.each([options, { ...options, replicas: 4, copies: 3, maxRecords: 1, maxEpoch: 2 }])(
-      'keep every acknowledged record with $replicas replicas and $copies required copies',
-      (bounds) => {
-        const { states, violation } = searchTailLoss(bounds);
-        expect(violation).toBeUndefined();
-        expect(states).toBeGreaterThan(1_000);
-      },
-    );
+    it('keep every acknowledged record with three replicas and two required copies', () => {
+      const { states, violation } = searchTailLoss(options);
+      expect(violation).toBeUndefined();
+      expect(states).toBeGreaterThan(1_000);
+    }, 300_000);
 
     it('lose a record if a shortened log still claims the leader epoch it last matched', () => {
       expect(searchTailLoss({ ...options, checksVerifiedEnd: false }).violation).toMatch(/^S1/);

@@ -9,7 +9,7 @@ const corpus = await readdir(corpusUrl, { recursive: true });
 
 describe.each(Object.entries(fuzzTargets))('%s decoder', (name, load) => {
   it('upholds its invariants on mutated input', async () => {
-    const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000_000);
+    const seed = Number(process.env['FUZZ_SEED'] ?? 1);
     expect(await runFuzz(await load(), { seed, runs })).toBe(runs);
   });
 

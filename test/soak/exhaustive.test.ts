@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { explore } from '../exhaustive/explore.ts';
+import { searchTailLoss } from '../exhaustive/tail-loss.ts';
 
 /**
  * Three replicas, two records, three epochs, a member that is fenced and joins again, elections: in
@@ -41,3 +42,12 @@ test('an exhaustive model check of two replicas with min ISR 1 and one fencing f
   // Fails where actions silently stop being possible.
   expect(found.states).toBeGreaterThanOrEqual(40_000);
 });
+
+test.each(['all', 'semi-sync'] as const)(
+  'elections among four replicas keep every record acknowledged at acks=%s after a lost log tail',
+  (acks) => {
+    const found = searchTailLoss({ acks, replicas: 4, copies: 3, maxRecords: 1, maxEpoch: 2 });
+    expect(found.violation).toBeUndefined();
+    expect(found.states).toBeGreaterThan(1_000);
+  },
+);

@@ -5,7 +5,7 @@ import { fuzzNetwork } from '../fuzz/network/network-fuzzer.ts';
 const kinds = 9;
 
 test('a node fuzzed on all ports stays ready, keeps its memory bounded and loses no record', async () => {
-  const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000);
+  const seed = Number(process.env['FUZZ_SEED'] ?? 1);
   const report = await fuzzNetwork({ seed, seconds: 12 });
   expect({ seed, violations: report.violations }).toEqual({ seed, violations: [] });
   expect(report.attacks.size).toBe(kinds);

@@ -81,7 +81,6 @@ export async function fuzzNetwork({
     const measured = await runRound(target, { seed, seconds: (3 * seconds) / 4 }, node);
     const longestGapMs = writer.takeLongestGapMs();
     for (const round of [warmUp, measured]) {
-      violations.push(...round.violations);
       for (const [name, count] of round.attackCounts)
         attackCounts.set(name, (attackCounts.get(name) ?? 0) + count);
     }
@@ -118,7 +117,6 @@ export async function fuzzNetwork({
 interface Round {
   readonly attackCounts: ReadonlyMap<string, number>;
   readonly peak: number;
-  readonly violations: readonly string[];
 }
 
 /** Runs concurrent attackers while polling the node's readiness and memory. */
@@ -128,32 +126,34 @@ async function runRound(
   node: ProcessNode,
 ): Promise<Round> {
   const attackCounts = new Map<string, number>();
-  const violations: string[] = [];
   const names = Object.keys(attacks);
   const end = performance.now() + seconds * 1_000;
   let peak = 0;
   const attacker = async (number: number): Promise<void> => {
     const random = seededRandom(seed * attackers + number);
-    while (performance.now() < end && violations.length === 0) {
+    while (performance.now() < end) {
       const name = names[random.below(names.length)] ?? '';
       await attacks[name]?.(target, random);
       attackCounts.set(name, (attackCounts.get(name) ?? 0) + 1);
     }
   };
   const watcher = async (): Promise<void> => {
-    while (performance.now() < end && violations.length === 0) {
-      await node.ready(readyWithinMs).catch((caught: unknown) => violations.push(String(caught)));
+    while (performance.now() < end) {
       peak = Math.max(peak, await residentBytes(node));
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
   };
   await Promise.all([watcher(), ...Array.from({ length: attackers }, (_, at) => attacker(at))]);
-  return { attackCounts, peak, violations };
+  return { attackCounts, peak };
 }
 
+/** Rejects with the end of the node's log if the node has exited or stays unready. */
 function residentBytes(node: ProcessNode): Promise<number> {
   return until(
-    async () => (await node.metric('process_resident_memory_bytes')) ?? 0,
+    async () => {
+      await node.ready(readyWithinMs);
+      return (await node.metric('process_resident_memory_bytes')) ?? 0;
+    },
     (bytes) => bytes > 0,
     'the node to report its resident memory',
     readyWithinMs,

@@ -11,7 +11,7 @@ import { deadlineMs, text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
-import { endHeaders, frameTypes, h2Frame, headerBlock, sendFrames } from './raw-frames.ts';
+import { endHeaders, frameTypes, h2Frame, headerBlock, preface, sendFrames } from './raw-frames.ts';
 
 describe('GrpcServer with malformed calls', () => {
   let fixture: GrpcFixture;
@@ -271,6 +271,18 @@ describe('GrpcServer with invalid HTTP/2 frames', () => {
 
   it('closes the connection after a window overflow with a call open', async () => {
     await sendFrames(fixture.port, [call, largeWindow, largeWindow]);
+  });
+
+  it('survives a call to an unknown method that is reset in the first packet', async () => {
+    const socket = connect(fixture.port, '127.0.0.1').resume();
+    socket.end(
+      Buffer.concat([
+        preface,
+        h2Frame({ ...request, flags: endHeaders }, headerBlock('/unknown')),
+        h2Frame({ type: frameTypes.rstStream, stream: 1 }, uint32(8)),
+      ]),
+    );
+    await once(socket, 'close');
   });
 
   it('survives random frames', async () => {
