@@ -13,6 +13,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   produce: async () => (await import('./produce/bench.ts')).produceBench,
   queues: async () => (await import('./queues/bench.ts')).queuesBench,
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
+  shards: async () => (await import('./shards/bench.ts')).shardsBench,
   sustained: async () => (await import('./sustained/bench.ts')).sustainedBench,
   validation: async () => (await import('./validation/bench.ts')).validationBench,
   'wide-failover': async () => (await import('./wide-failover/bench.ts')).wideFailoverBench,

@@ -55,6 +55,7 @@ export type {
 export type { ClusterHealth, VoterHealth } from './admin/health.ts';
 export type {
   DrainProgress,
+  LaggingReplica,
   LeavingProgress,
   PartitionRef,
   ReassignmentInfo,

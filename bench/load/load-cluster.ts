@@ -233,7 +233,7 @@ export async function measureWriteAndRead(
   };
 }
 
-function startLoadClient(): Worker<LoadRequest, LoadResponse> {
+export function startLoadClient(): Worker<LoadRequest, LoadResponse> {
   return startWorker(new URL('./load-worker.ts', import.meta.url));
 }
 

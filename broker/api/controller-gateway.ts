@@ -115,7 +115,12 @@ interface AdminChanges {
     replicas: readonly NodeId[];
     expectedReplicas: readonly NodeId[];
   }>;
-  changeVoter: Change<{ nodeId: NodeId; remove: boolean; address: string }>;
+  changeVoter: Change<{
+    nodeId: NodeId;
+    remove: boolean;
+    address: string;
+    replace?: boolean | undefined;
+  }>;
   transferController: Change<{ nodeId: NodeId }, { nodeId: NodeId }>;
   previewFeatures: AdminChanges['finaliseFeatures'];
   finaliseFeatures: Change<{ level: number }, { level: number; hindrance?: string | undefined }>;

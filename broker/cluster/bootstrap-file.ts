@@ -74,7 +74,7 @@ export function raftStateLostError(path: string): HighwaterError {
   return new HighwaterError(
     'DAMAGED_LOG',
     `${path}/meta has lost this controller's Raft state and the metadata of its logs. Restore it, ` +
-      'or move the data directory away, start with an empty one and add the node as a new voter',
+      'or move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
   );
 }
 

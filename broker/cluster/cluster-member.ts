@@ -7,6 +7,7 @@
  * 4. Report the applied revision in a heartbeat, after which the controller unfences the broker.
  */
 
+import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, StorageId } from '../../proto/model/ids.ts';
@@ -74,8 +75,11 @@ export class ClusterMember {
     this.#options = options;
     this.#listener = listener;
     this.#registration = new Registration(options);
-    // The settings may be older than the quorum log and name no current voter.
-    this.#seedControllers = [...controllers, ...excluding(voters, controllers)];
+    // The settings may be out of date and name no current voter. The link layer still falls back to
+    // the configured address of a voter that is remembered elsewhere.
+    const { movedVoters } = this.#registration;
+    const known = [...movedVoters, ...excluding(controllers, movedVoters)];
+    this.#seedControllers = [...known, ...excluding(voters, known)];
     this.links = new ControllerLinks({
       endpoint,
       controllers: this.#seedControllers,
@@ -164,6 +168,7 @@ export class ClusterMember {
     this.#listener.onImage(image, change);
     this.#registration.onImage(image);
     if (image.voters !== this.#voters) this.#onVotersChanged(image.voters);
+    if (this.#registration.isCoveredBy(image)) this.#rememberVoters(image);
     this.#catchUp?.onImage(image);
     if (this.#replicas === 'open') this.#listener.updateReplicas(image);
     else this.#maybeOpenReplicas(image);
@@ -199,6 +204,17 @@ export class ClusterMember {
     this.#metadata.setControllers(localFirst(voters, nodeId), nonVoters);
     this.links.setControllers([...voters, ...nonVoters]);
     this.membership.controllersChanged();
+  }
+
+  /** Lets the next start find the controllers even if all those in `quorum` have been replaced. */
+  #rememberVoters({ voters }: MetadataImage): void {
+    const configured = new Set(this.#options.controllers.map(peerKey));
+    const moved = voters
+      .filter((voter) => !configured.has(peerKey(voter)))
+      .map(({ nodeId, host, port }) => ({ nodeId, host, port }));
+    this.#registration
+      .saveMovedVoters(moved)
+      .catch((error: unknown) => this.#options.onFailure(error));
   }
 
   #onActiveController(): void {

@@ -1,10 +1,12 @@
 import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
+import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
+import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
@@ -20,6 +22,7 @@ export interface RegistrationOptions {
   /** Changes when the operating system reboots; empty if unknown. */
   readonly bootId: string;
   readonly rack: string;
+  readonly machineName?: string | undefined;
   readonly directory: DataDirectory;
   readonly logs: LogDirectory;
   readonly logger: Logger;
@@ -38,6 +41,8 @@ interface SavedState {
   readonly stamp: number;
   /** The boot in which `epoch` was granted. */
   readonly bootId: string;
+  /** The voters that the `quorum` setting lacks, or lists at another address. */
+  readonly movedVoters?: readonly PeerAddress[];
 }
 
 const remedy = 'stop it, or restart it to register again';
@@ -45,6 +50,8 @@ const remedy = 'stop it, or restart it to register again';
 export class Registration {
   readonly #options: RegistrationOptions;
   #saved: SavedState;
+  /** Includes changes that are still being written, so that concurrent saves keep each other's. */
+  #latest: SavedState;
   #registeredAt: Revision | undefined;
   #isRemoved = false;
 
@@ -55,10 +62,15 @@ export class Registration {
       bytes === undefined
         ? { epoch: null, stamp: 0, bootId: '' }
         : (JSON.parse(bytes.toString()) as SavedState);
+    this.#latest = this.#saved;
   }
 
   get storageStamp(): number {
     return this.#saved.stamp;
+  }
+
+  get movedVoters(): readonly PeerAddress[] {
+    return this.#latest.movedVoters ?? [];
   }
 
   /** Set once the registration has disappeared from the metadata. */
@@ -91,6 +103,7 @@ export class Registration {
       cleanStop,
       kernelChanged,
       rack,
+      machine: this.#options.machineName,
       host: clients.host,
       port: clients.port,
       peerHost: peers.host,
@@ -104,11 +117,16 @@ export class Registration {
   }
 
   saveBrokerEpoch(epoch: BrokerEpoch): Promise<void> {
-    return this.#save({ ...this.#saved, epoch, bootId: this.#options.bootId });
+    return this.#save({ epoch, bootId: this.#options.bootId });
   }
 
   async saveStorageStamp(stamp: number): Promise<void> {
-    if (stamp > this.#saved.stamp) await this.#save({ ...this.#saved, stamp });
+    if (stamp > this.#saved.stamp) await this.#save({ stamp });
+  }
+
+  async saveMovedVoters(movedVoters: readonly PeerAddress[]): Promise<void> {
+    if (movedVoters.map(peerKey).join() !== this.movedVoters.map(peerKey).join())
+      await this.#save({ movedVoters });
   }
 
   onRegistered(epoch: BrokerEpoch, revision: Revision): void {
@@ -140,7 +158,9 @@ export class Registration {
     logger.error('broker-unknown', message, { revision: image.revision });
   }
 
-  async #save(state: SavedState): Promise<void> {
+  async #save(change: Partial<SavedState>): Promise<void> {
+    const state = { ...this.#latest, ...change };
+    this.#latest = state;
     await this.#options.logs.renewStorageStamp(Buffer.from(JSON.stringify(state)));
     this.#saved = state;
   }

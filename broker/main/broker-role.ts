@@ -67,6 +67,7 @@ export interface BrokerRoleOptions {
   /** The voter set stored by this node's own controller. Undefined on a broker-only node. */
   readonly voters: readonly PeerAddress[] | undefined;
   readonly rack: string;
+  readonly machineName: string | undefined;
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;

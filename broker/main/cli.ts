@@ -43,6 +43,8 @@ process.on('SIGHUP', () => {
 process.on('SIGUSR1', () => undefined);
 // A node spawned with an IPC channel stops when its parent exits, even if the parent was killed.
 process.once('disconnect', () => stop.abort('disconnect'));
+// The parent may have exited while this process was loading.
+if (process.send !== undefined && !process.connected) stop.abort('disconnect');
 process.channel?.unref();
 // A closed pipe emits an error event, which would crash the process if it were unhandled.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);

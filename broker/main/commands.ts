@@ -226,6 +226,12 @@ export const commands: readonly LazyCommand[] = [
       (await import('../../client/cli/commands/cluster-remove.ts')).clusterRemoveCommand,
   },
   {
+    name: 'cluster replace',
+    summary: 'Put a node with an empty data directory in the place of a dead one.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-replace.ts')).clusterReplaceCommand,
+  },
+  {
     name: 'cluster elect',
     summary: 'Elect a new leader for one partition, or for all offline partitions.',
     load: async () =>

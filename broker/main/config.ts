@@ -30,6 +30,11 @@ const serviceVariable =
 
 /** Throws a UsageError that lists all invalid settings. */
 export function loadConfig(context: CommandContext): NodeConfig {
+  return parseSettings(loadSettings(context));
+}
+
+/** Collects the settings that were given explicitly, without validating them. */
+export function loadSettings(context: CommandContext): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   const file = context.option('config') ?? context.environment['HIGHWATER_CONFIG'];
   if (file !== undefined) overlay(values, fromFile(file));
@@ -39,6 +44,11 @@ export function loadConfig(context: CommandContext): NodeConfig {
     const value = context.option(setting.name);
     if (value !== undefined) values.set(setting.name, value);
   }
+  return values;
+}
+
+/** Applies the defaults. Throws a UsageError that lists all invalid settings. */
+export function parseSettings(values: ReadonlyMap<string, string>): NodeConfig {
   const parsed = parseNodeConfig(values);
   const errors = 'errors' in parsed ? parsed.errors : checkAdvertisedAddresses(parsed.config);
   if ('errors' in parsed || errors.length > 0) throw new UsageError(errors.join('\n'));

@@ -15,7 +15,12 @@ import {
 import { consoleAccess, metricsAccessCheck } from '../listeners/http/access.ts';
 import { serveConsole } from '../listeners/http/console-routes.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
-import { serveHealth, serveMetrics } from '../listeners/http/monitoring-routes.ts';
+import {
+  createScrape,
+  type Scrape,
+  serveHealth,
+  serveMetrics,
+} from '../listeners/http/monitoring-routes.ts';
 import type { ConsoleUser } from '../observability/console/client-pool.ts';
 import {
   type ConsoleBackend,
@@ -70,7 +75,7 @@ export class NodeHttp {
   }
 
   /** Adds the metrics and console routes, once the roles exist. */
-  serve(options: NodeHttpOptions): void {
+  serve(options: NodeHttpOptions): Scrape {
     const { config, machine, endpoint, access } = options;
     const { clock, logger, certificates } = machine;
     const node = createNodeView({ ...options, clock, certificates, audit: access.audit });
@@ -85,8 +90,10 @@ export class NodeHttp {
       connect: consoleClientFactory(machine, config.allowsPlaintextPasswords),
     });
     const metrics = nodeMetrics(node, this.#console.telemetry);
-    serveMetrics(this.#server, metrics, clock, metricsAccessCheck(config, access));
+    const scrape = createScrape(metrics, clock, metricsAccessCheck(config, access));
+    serveMetrics(this.#server, scrape);
     serveConsole(this.#server, { ...this.#console, config, clock, access });
+    return scrape;
   }
 
   async close(): Promise<void> {

@@ -19,9 +19,9 @@ import { joinOrBootstrap } from '../cluster/bootstrap.ts';
 import { ensureStorageId } from '../cluster/bootstrap-file.ts';
 import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
+import type { Scrape } from '../listeners/http/monitoring-routes.ts';
 import { NodeReadiness } from '../observability/readiness.ts';
-import type { AccessControl } from '../security/access-control.ts';
-import { createAccessControl } from '../security/access-control.ts';
+import { type AccessControl, createAccessControl } from '../security/access-control.ts';
 import { authenticationPolicy } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { BrokerRole } from './broker-role.ts';
@@ -35,6 +35,8 @@ export interface RunningNode extends NodeComponents {
   readonly addresses: { readonly grpc: string; readonly peer: string; readonly http: string };
   /** Resolves with the first fatal error. The caller must then kill the node or exit. */
   readonly failed: Promise<unknown>;
+  /** Responds as `/metrics` would, for a supervisor that has received the request. */
+  readonly scrape: Scrape;
   /** Shuts down cleanly: transfers leadership, flushes the logs and writes the shutdown marker. */
   stop(): Promise<void>;
   /** Stops immediately, as in a crash. Data that was already written is kept. */
@@ -150,7 +152,7 @@ class NodeLifecycle {
     const clusterIdCheck = new ClusterIdCheck({ nodeId, endpoint, quorum, logger });
     readiness.delegateTo(this.#broker ?? this.#controller, clusterIdCheck);
     const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
-    this.#http.serve({ ...components, config, machine, endpoint, access });
+    const scrape = this.#http.serve({ ...components, config, machine, endpoint, access });
     if (clients !== undefined) this.#broker?.start({ clients, peers });
 
     const http = this.#http.address;
@@ -165,6 +167,7 @@ class NodeLifecycle {
       ...components,
       addresses: { grpc, peer: formatHostPort(peers), http },
       failed: this.#failed,
+      scrape,
       stop: () => this.#stop(),
       kill: () => this.#kill(),
     };
@@ -250,6 +253,7 @@ class NodeLifecycle {
       controllers: config.quorum,
       voters: this.#controller?.quorum.status.voters,
       rack: config.rack,
+      machineName: config.machineName,
       sessionMs: config.sessionMs,
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,

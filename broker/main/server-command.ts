@@ -1,11 +1,15 @@
-/** `highwater server`: runs one node until it is stopped. */
+/** `highwater server`: runs one node, or a supervisor of several, until it is stopped. */
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
 import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
-import { loadConfig } from './config.ts';
+import { whenAborted } from '../../proto/runtime/abort.ts';
+import { loadSettings, parseSettings } from './config.ts';
 import { tuneGarbageCollector } from './gc-tuning.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from './machine.ts';
-import { startNode } from './node.ts';
+import { type RunningNode, startNode } from './node.ts';
 import { shareMemory } from './resource-limits.ts';
+import { answerSupervisor, inheritedSettings } from './shards/channel.ts';
+import { planShards, rejectOrphanedShards } from './shards/layout.ts';
+import { supervise } from './shards/supervisor.ts';
 
 export const serverCommand: Command = {
   isService: true,
@@ -27,14 +31,24 @@ export const serverCommand: Command = {
   ],
   examples: [
     'highwater server --data ./data',
+    'highwater server --data ./data --shards 8',
     'highwater server --config /etc/highwater/highwater.json',
     'highwater server --node-id 2 --quorum 1@a:9093,2@b:9093,3@c:9093 --listen b:9092 --peer-listen b:9093 --tls-cert b.pem --tls-key b.key --tls-ca ca.pem --tokens-file tokens',
   ],
   async run(context) {
-    const config = loadConfig(context);
+    const inherited = inheritedSettings(context.environment);
+    const settings = inherited ?? loadSettings(context);
+    const config = parseSettings(settings);
     const machine = createNodeMachine(config, context.environment);
     const stopReloading = scheduleReloads(machine);
-    return serve(config, machine, context).finally(stopReloading);
+    try {
+      if (inherited !== undefined) return await serve(config, machine, context, answerSupervisor);
+      await rejectOrphanedShards(machine.fileSystem, config);
+      if (config.shards === 0) return await serve(config, machine, context);
+      return await supervise(config, planShards(settings), machine, context);
+    } finally {
+      stopReloading();
+    }
   },
 };
 
@@ -60,9 +74,11 @@ export async function serve(
     signal,
     output,
   }: Pick<CommandContext, 'signal'> & { readonly output: Pick<CommandContext['output'], 'value'> },
+  onStarted?: (node: RunningNode) => void,
 ): Promise<number> {
   tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
   const node = await startNode(config, machine, signal);
+  onStarted?.(node);
   const { grpc, peer, http } = node.addresses;
   output.value({ node: node.nodeId, grpc, peer, http });
   // A failure can make shutdown hang, and a failed shutdown leaves ports open.
@@ -78,11 +94,4 @@ export async function serve(
   }
   machine.flushLog();
   return exitCodes.ok;
-}
-
-function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
-  });
 }

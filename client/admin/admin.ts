@@ -24,7 +24,9 @@ import {
   type DrainProgress,
   fetchSpreadPlan,
   getLeavingProgress,
+  type LaggingReplica,
   type LeavingProgress,
+  listLaggingReplicas,
   listReassignments,
   type PartitionRef,
   type ReassignmentInfo,
@@ -164,6 +166,8 @@ export interface Admin extends QueueAdmin {
    * {@link Admin.reassign} with its `to`, and pass its `from` as `expectedReplicas`.
    */
   planSpread(limits?: CallLimits): Promise<SpreadPlan>;
+  /** Lists the partitions whose replica on a broker is not in sync. */
+  laggingReplicas(node: number, limits?: CallLimits): Promise<readonly LaggingReplica[]>;
   /** Adds a node to the controller quorum. Resolves once it has caught up and is a voter. */
   addVoter(node: number, options?: AddVoterOptions): Promise<void>;
   /** Removes a node from the controller quorum. */
@@ -217,6 +221,7 @@ export function createAdmin(context: ClientContext): Admin {
     reassign: (target, replicas, options) => cluster.reassign(target, replicas, options),
     reassignments: (limits) => listReassignments(context, limits),
     planSpread: (limits) => fetchSpreadPlan(context, limits),
+    laggingReplicas: (node, limits) => listLaggingReplicas(context, node, limits),
     addVoter: (node, options) => cluster.addVoter(node, options),
     removeVoter: (node, limits) => cluster.removeVoter(node, limits),
     transferController: (node, limits) => cluster.transferController(node, limits),

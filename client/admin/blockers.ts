@@ -4,6 +4,7 @@
  */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
+import { mayHostReplica } from '../../proto/metadata/machines.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
   effectiveMinIsr,
@@ -122,7 +123,7 @@ export function findBlockedReplicas(
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))
       .flatMap((partition) => {
-        const blockers = removalBlockers(view, topic, partition);
+        const blockers = removalBlockers(view, topic, partition, node);
         const blockedReason = describeBlocker(view, topic, partition, fullNodes);
         if (blockers === undefined && blockedReason === undefined) return [];
         const { partition: number, replicas } = partition;
@@ -144,14 +145,17 @@ function removalBlockers(
   view: ClusterView,
   topic: TopicView,
   partition: Partition,
+  leaving: NodeId,
 ): readonly NodeId[] | undefined {
   if (partition.leader === undefined) return fencedBlockers(view, topic, partition);
   if (isReassigning(partition)) {
     const blockers = fencedBlockers(view, topic, partition);
     return blockers.length === 0 ? undefined : blockers;
   }
+  const staying = partition.replicas.filter((node) => node !== leaving);
   const others = [...view.brokers.values()].filter(
-    ({ nodeId, draining }) => !draining && !partition.replicas.includes(nodeId),
+    ({ nodeId, draining }) =>
+      !draining && nodeId !== leaving && mayHostReplica(view.brokers, staying, nodeId),
   );
   return others.some(({ fenced }) => !fenced) ? undefined : others.map(({ nodeId }) => nodeId);
 }

@@ -1,6 +1,10 @@
 /** Admin operations on brokers, leaders, replicas, voters and the feature level. */
-import type { DescribeClusterResponse } from '../../proto/generated/highwater/v1/admin.ts';
-import { adminService, type ElectLeaderRequest } from '../../proto/generated/highwater/v1/admin.ts';
+import {
+  adminService,
+  ChangeVoterRequest,
+  type DescribeClusterResponse,
+  type ElectLeaderRequest,
+} from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -28,6 +32,8 @@ export interface BrokerInfo {
   readonly address: string;
   /** Rack name, or empty if none is configured. */
   readonly rack: string;
+  /** Machine name, or undefined if the broker is a machine of its own. */
+  readonly machine?: string | undefined;
   /** Such as `active` or `fenced`, with a suffix during a drain or removal. */
   readonly state: string;
   /** Identifies the broker's current registration. */
@@ -50,7 +56,7 @@ export interface VoterInfo {
   readonly isActive: boolean;
   /** Whether the node is still catching up and does not vote yet. */
   readonly isLearner: boolean;
-  /** The node's data directory was replaced. It cannot vote until it is removed and re-added. */
+  /** The node's data directory was replaced. It cannot vote until it is added with `replace`. */
   readonly hasLostStorage: boolean;
 }
 
@@ -78,6 +84,8 @@ export interface ClusterInfo {
   readonly underReplicatedPartitions: number;
   /** Number of partitions whose ISR is smaller than `min.insync.replicas`. */
   readonly underMinIsrPartitions: number;
+  /** Number of partitions with two replicas on one machine, because a broker has moved there. */
+  readonly colocatedPartitions: number;
 }
 
 /** Options for {@link Admin.addVoter}. */
@@ -88,6 +96,12 @@ export interface AddVoterOptions extends CallLimits {
    * @defaultValue The peer address in the broker's registration.
    */
   readonly address?: string;
+  /**
+   * Lets the node take the place of a dead voter with the same ID and another data directory.
+   *
+   * @defaultValue false
+   */
+  readonly replace?: boolean;
 }
 
 /** Options for {@link Admin.elect}. */
@@ -264,7 +278,8 @@ export class ClusterAdmin {
   }
 
   async addVoter(node: number, options: AddVoterOptions = {}): Promise<void> {
-    await this.#changeVoter({ node, remove: false, address: options.address ?? '' }, options);
+    const { address = '', replace } = options;
+    await this.#changeVoter({ node, remove: false, address, replace }, options);
   }
 
   async removeVoter(node: number, limits?: CallLimits): Promise<void> {
@@ -321,7 +336,7 @@ export class ClusterAdmin {
   }
 
   async #changeVoter(
-    change: { readonly node: number; readonly remove: boolean; readonly address: string },
+    change: { readonly node: number } & Omit<ChangeVoterRequest, 'requestId' | 'nodeId'>,
     limits?: CallLimits,
   ): Promise<void> {
     const { node, ...rest } = change;

@@ -22,7 +22,7 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down, a disk is full, or replicas are out of sync.
+   * - `degraded`: a node is down, a disk is full, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
@@ -72,6 +72,10 @@ export async function checkHealth(
   const problems = [
     ...outages,
     ...partitionProblems(cluster.underReplicatedPartitions, 'under-replicated'),
+    ...partitionProblems(
+      cluster.colocatedPartitions,
+      'stored twice on one machine. Move a broker to another machine, or run "highwater cluster spread"',
+    ),
     ...brokers.flat(),
     ...voters.flatMap(voterProblems),
   ];
@@ -110,6 +114,7 @@ async function brokerProblems(
 }
 
 function voterProblems({ node, status, hasLostStorage }: VoterHealth): string[] {
-  if (hasLostStorage) return [`Voter ${node} has lost its storage. Remove it, then add it again.`];
+  if (hasLostStorage)
+    return [`Voter ${node} has lost its storage. Run "highwater cluster replace ${node}".`];
   return status === 'down' ? [`Voter ${node} does not respond to the active controller.`] : [];
 }

@@ -79,6 +79,12 @@ export interface ReassignmentInfo extends PartitionRef {
   readonly isGrowing: boolean;
 }
 
+/** A replica that is not in its partition's ISR. */
+export interface LaggingReplica extends PartitionRef {
+  /** The node that the replica copies from. Without one, it cannot catch up. */
+  readonly leader: number | undefined;
+}
+
 const diskQueryTimeoutMs = 1_000;
 
 type AdminContext = Pick<ClientContext, 'calls' | 'metadata'>;
@@ -99,6 +105,19 @@ export async function listReassignments(
       blockedReason: describeBlocker(view, topic, partition, fullNodes),
       isGrowing: partition.adding.length > 0,
     })),
+  );
+}
+
+export async function listLaggingReplicas(
+  context: AdminContext,
+  node: number,
+  limits?: CallLimits,
+): Promise<readonly LaggingReplica[]> {
+  const nodeId = validateNodeId(node);
+  return sortedTopics(await fetchBestView(context, limits)).flatMap(({ name, partitions }) =>
+    partitions
+      .filter((state) => targetReplicas(state).includes(nodeId) && !state.isr.includes(nodeId))
+      .map(({ partition, leader }) => ({ topic: name, partition, leader })),
   );
 }
 
@@ -133,9 +152,10 @@ function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader)
   return {
     brokers: [...view.brokers.values()]
       .toSorted((a, b) => a.nodeId - b.nodeId)
-      .map(({ nodeId, rack, fenced, draining }) => ({
+      .map(({ nodeId, rack, machine, fenced, draining }) => ({
         node: nodeId,
         rack,
+        machine,
         isServing: !fenced && !draining,
       })),
     topics: sortedTopics(view).map(({ name, partitions }) =>

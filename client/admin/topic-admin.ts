@@ -36,7 +36,7 @@ export interface TopicSpec {
   /**
    * Replicas per partition.
    *
-   * @defaultValue 3, or the number of brokers if that is lower.
+   * @defaultValue 3, or the number of machines if that is lower.
    */
   readonly replicationFactor?: number;
   /** Topic settings by name, such as `retention.ms`. Omitted settings use their defaults. */

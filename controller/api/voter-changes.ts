@@ -1,5 +1,5 @@
 /**
- * Serves the admin requests that add or remove a voter (rule B4.7) or transfer quorum leadership.
+ * Serves the admin requests that change the voters (rule B4.7) or transfer quorum leadership.
  *
  * The Raft configuration is the source of truth. The active controller copies it into the metadata,
  * where brokers read it, whenever the two differ. A crash between the two steps is therefore
@@ -17,6 +17,7 @@ import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { Voter as MetadataVoter } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { formatHostPort, parseHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
@@ -28,9 +29,9 @@ import { type Voter, voterId } from '../raft/core/voter.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { QuorumStatus } from '../raft/status.ts';
 import { decideVoters } from '../state/core/cluster.ts';
-import type { Outcome } from '../state/core/decision.ts';
 import {
   findAppliedRequest,
+  type Outcome,
   validateRequestId,
   withRequestRecord,
 } from '../state/core/decision.ts';
@@ -103,6 +104,7 @@ export class VoterChanges {
     const rejection = validateRequestId(request.requestId);
     if (rejection !== undefined) throw new HighwaterError(rejection.code, rejection.message);
     if (request.remove) await this.#remove(request.nodeId);
+    else if (request.replace === true) await this.#replace(request);
     else await quorum.addVoter(await this.#resolveVoter(request));
     try {
       const recorded = await queue.decideForClient((current) =>
@@ -115,6 +117,28 @@ export class VoterChanges {
         'the voter set was changed, but the change is not yet recorded in the cluster metadata';
       throw new HighwaterError('OUTCOME_UNKNOWN', text, { cause });
     }
+  }
+
+  /**
+   * Swaps a dead voter for the node that now has its ID. Nothing changes unless that node responds.
+   * The removal comes first, because adding would raise the majority while a voter is missing. A
+   * retry after a failure in between finds only the addition left to do.
+   */
+  async #replace(request: ChangeVoterRequest): Promise<void> {
+    const { quorum, image, clock } = this.#options;
+    requireFeature(image().featureLevel, 'adminOptions');
+    const successor = await this.#resolveVoter(request);
+    const { voters, lastContactAt } = quorum.status;
+    const old = voters.find(({ nodeId, id }) => nodeId === successor.nodeId && id !== successor.id);
+    if (old !== undefined) {
+      if (clock.now() - (lastContactAt.get(old.id) ?? -Infinity) < responseTimeoutMs)
+        throw new HighwaterError(
+          'INVALID_VOTERS',
+          `the old voter ${old.nodeId} at ${formatHostPort(old)} was alive less than ${responseTimeoutMs} ms ago; stop it before replacing it`,
+        );
+      await this.#remove(old.nodeId);
+    }
+    await quorum.addVoter(successor);
   }
 
   /**

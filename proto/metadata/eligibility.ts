@@ -7,6 +7,7 @@ import type { NodeId } from '../model/ids.ts';
 import type { LeaderEpoch } from '../model/offset.ts';
 import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/topic-settings.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
+import { colocatedReplicas } from './machines.ts';
 
 /**
  * Returns the partition's effective min ISR. During a reassignment it is based on the smaller of
@@ -32,6 +33,14 @@ type Assignment = Pick<PartitionState, 'replicas' | 'adding' | 'removing'>;
 /** Replicas that a reassignment is still adding do not count as missing. */
 export function isUnderReplicated(state: Assignment & Pick<PartitionState, 'isr'>): boolean {
   return state.isr.length < stableReplicaCount(state);
+}
+
+/** Whether two replicas share a machine, not counting those that a reassignment removes. */
+export function isColocated(
+  { brokers }: Pick<MetadataImage, 'brokers'>,
+  state: Assignment,
+): boolean {
+  return colocatedReplicas(brokers, targetReplicas(state)).length > 0;
 }
 
 /** The size of the old or the new replica set, whichever is smaller. */

@@ -25,6 +25,7 @@ import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 import type { TopicSettings } from '../model/topic-settings.ts';
 import type { User } from '../model/users.ts';
+import { countMachines } from './machines.ts';
 import { PersistentMap } from './persistent-map.ts';
 import { normalizeTopicName } from './topic-name.ts';
 
@@ -159,8 +160,16 @@ export const defaultReplicationFactor = 3;
 
 /** The replication factor of a topic that is created without one. Small clusters get fewer. */
 export function defaultReplicaCount(image: MetadataImage): number {
-  const remaining = image.brokers.values().filter(({ intent }) => intent !== 'remove');
-  return Math.max(1, Math.min(defaultReplicationFactor, remaining.length));
+  return Math.max(1, Math.min(defaultReplicationFactor, remainingMachineCount(image)));
+}
+
+/** Counts the machines with a broker that is not being removed: the most replicas that fit. */
+export function remainingMachineCount({ brokers }: Pick<MetadataImage, 'brokers'>): number {
+  const remaining = brokers.values().filter(({ intent }) => intent !== 'remove');
+  return countMachines(
+    brokers,
+    remaining.map(({ nodeId }) => nodeId),
+  );
 }
 
 /** Looks up a topic by its exact name. */

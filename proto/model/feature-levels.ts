@@ -19,6 +19,7 @@ const features = {
   brokerSettings: { level: 2, name: 'dynamic broker settings' },
   kafkaGroups: { level: 2, name: 'Kafka consumer groups' },
   locks: { level: 2, name: 'locks' },
+  machines: { level: 2, name: 'the settings machine and shards' },
   queues: { level: 2, name: 'queues' },
   strictCoordinatorLogs: { level: 2, name: 'strict coordinator logs' },
   tieredStorage: { level: 2, name: 'tiered topics' },

@@ -217,6 +217,10 @@ export const limits = {
    */
   maxMessageLongNames: 16,
   maxNodeId: 2_147_483_647,
+  /** The longest DNS name, so that any host name can name a machine. */
+  maxMachineNameLength: 253,
+  /** Broker processes under one supervisor. */
+  maxShards: 64,
   /** Length of IDs chosen by clients: group, member, client and request IDs. */
   maxClientIdBytes: 255,
   /** ACLs in a cluster. Users and quotas each have the same limit. */

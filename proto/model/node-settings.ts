@@ -106,6 +106,19 @@ const definitions = {
     '',
     'Failure domain of this broker. The replicas of a partition are spread across racks.',
   ),
+  machine: define(
+    matching(
+      new RegExp(`^[a-zA-Z0-9._-]{0,${limits.maxMachineNameLength}}$`),
+      `up to ${limits.maxMachineNameLength} letters, digits, dots, underscores and dashes`,
+    ),
+    '',
+    'Machine that this broker runs on. Two replicas of a partition are never placed on one machine. Defaults to the host name with shards; otherwise the node is a machine of its own.',
+  ),
+  shards: define(
+    { kind: 'integer', min: 0, max: limits.maxShards },
+    0,
+    'Number of broker processes to run under a supervisor, at most one per core. 0 runs the node in this process.',
+  ),
   'session-ms': define(
     ms(100, 600_000),
     2000,
@@ -367,6 +380,8 @@ function toConfig(text: (name: SettingName) => string) {
     advertisedListen: address('advertised-listen'),
     advertisedPeerListen: address('advertised-peer-listen'),
     rack: text('rack'),
+    machineName: text('machine') || undefined,
+    shards: number('shards'),
     sessionMs: number('session-ms'),
     heartbeatMs: number('heartbeat-ms'),
     electionMs: number('election-ms'),

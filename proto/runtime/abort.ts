@@ -27,3 +27,11 @@ export function forwardAbort(
   else listenForAbort(signal, onAbort);
   return () => signal.removeEventListener('abort', onAbort);
 }
+
+/** Resolves when `signal` aborts, or at once if it already has. */
+export function whenAborted(signal: AbortSignal): Promise<undefined> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve(undefined);
+    else listenForAbort(signal, () => resolve(undefined));
+  });
+}

@@ -161,6 +161,18 @@ export const harnesses: readonly Harness[] = [
     ),
   },
   {
+    name: 'machine-simulator',
+    areas: ['placement'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(
+        await module.simulateCluster(seed, {
+          variants: ['machines'],
+          reduction: { faults: undefined, leftOut: ['readers', 'groups', 'writers', 'partitions'] },
+        }),
+      ),
+    ),
+  },
+  {
     name: 'quorum-simulator',
     areas: ['raft'],
     load: loader<typeof QuorumSim>('test/sim/quorum/simulate.ts', async (module, seed) =>

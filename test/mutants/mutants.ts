@@ -11,6 +11,7 @@ import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
 import { lockMutants } from './patches/lock.ts';
+import { placementMutants } from './patches/placement.ts';
 import { producerMutants } from './patches/producer.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...electionMutants,
   ...controllerMutants,
+  ...placementMutants,
   ...raftMutants,
   ...raftStoreMutants,
   ...leaseMutants,

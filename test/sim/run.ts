@@ -43,6 +43,7 @@ const { values } = parseToolOptions(usage, {
     unclean: { type: 'boolean', default: false },
     delayed: { type: 'boolean', default: false },
     bridged: { type: 'boolean', default: false },
+    machines: { type: 'boolean', default: false },
     'kafka-groups': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     acls: { type: 'boolean', default: false },

@@ -1,6 +1,7 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
 import {
+  isColocated,
   isUnderReplicated,
   needsOutgoingReplicas,
   partitionMinIsr,
@@ -44,11 +45,13 @@ export interface ClusterDescription {
   readonly offlinePartitions: number;
   readonly underReplicatedPartitions: number;
   readonly underMinIsrPartitions: number;
+  readonly colocatedPartitions: number;
   /** Refers to the responding broker only. */
   readonly isDiskFull: boolean;
 }
 
-interface BrokerDescription extends Pick<BrokerImage, 'nodeId' | 'rack' | 'brokerEpoch'> {
+interface BrokerDescription
+  extends Pick<BrokerImage, 'nodeId' | 'rack' | 'machine' | 'brokerEpoch'> {
   readonly address: string;
   readonly state: string;
   readonly leaders: number;
@@ -90,10 +93,12 @@ export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): 
   }
   let underReplicatedPartitions = 0;
   let underMinIsrPartitions = 0;
+  let colocatedPartitions = 0;
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions.values()) {
       if (isUnderReplicated(partition)) underReplicatedPartitions++;
       if (partition.isr.length < partitionMinIsr(topic, partition)) underMinIsrPartitions++;
+      if (isColocated(image, partition)) colocatedPartitions++;
     }
   }
   return {
@@ -115,6 +120,7 @@ export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): 
     offlinePartitions: image.leaderlessCount,
     underReplicatedPartitions,
     underMinIsrPartitions,
+    colocatedPartitions,
     isDiskFull,
   };
 }
@@ -126,6 +132,7 @@ function describeBroker(image: MetadataImage, broker: BrokerImage): BrokerDescri
     nodeId,
     address: formatHostPort(broker),
     rack,
+    machine: broker.machine,
     state: intent === 'serve' ? state : `${state}, ${intent}`,
     brokerEpoch,
     leaders: hosting?.leaders ?? 0,

@@ -28,7 +28,7 @@ export interface BrokerStatus {
 }
 
 interface BrokerMetadata
-  extends Pick<BrokerImage, 'nodeId' | 'host' | 'port' | 'rack' | 'brokerEpoch'> {
+  extends Pick<BrokerImage, 'nodeId' | 'host' | 'port' | 'rack' | 'machine' | 'brokerEpoch'> {
   readonly fenced: boolean;
   readonly draining: boolean;
 }
@@ -136,9 +136,9 @@ function header({ revision, clusterId, featureLevel }: MetadataImage, status: Br
 }
 
 function brokerMetadata(broker: BrokerImage): BrokerMetadata {
-  const { nodeId, host, port, rack, state, intent, brokerEpoch } = broker;
+  const { nodeId, host, port, rack, machine, state, intent, brokerEpoch } = broker;
   const draining = intent !== 'serve' || state === 'stopping';
-  return { nodeId, host, port, rack, brokerEpoch, fenced: state === 'fenced', draining };
+  return { nodeId, host, port, rack, machine, brokerEpoch, fenced: state === 'fenced', draining };
 }
 
 function topicMetadata(topic: TopicImage, partitions: readonly PartitionMetadata[]): TopicMetadata {

@@ -36,6 +36,24 @@ export function consoleAccess(config: NodeConfig): ConsoleAccess {
   return { kind: 'on', requiresToken };
 }
 
+/** The facts about a request that decide its access, as plain data that can go to another process. */
+export interface HttpCaller {
+  readonly headers: Pick<IncomingHttpHeaders, 'host' | 'authorization'>;
+  /** The client's `host:port`. */
+  readonly connection: string;
+  readonly certificateSubject: string | undefined;
+}
+
+export function describeCaller(request: IncomingMessage): HttpCaller {
+  const { host, authorization } = request.headers;
+  const { remoteAddress = '', remotePort = 0 } = request.socket;
+  return {
+    headers: { host, authorization },
+    connection: formatHostPort({ host: remoteAddress, port: remotePort }),
+    certificateSubject: verifiedSubject(request),
+  };
+}
+
 /** Throws unless the request may use the console's API. */
 export function checkConsoleRequest(
   config: NodeConfig,
@@ -49,14 +67,15 @@ export function checkConsoleRequest(
   if (!availability.requiresToken && !isExternalHostOfNode(headers.host, config))
     requireLoopbackHost(headers.host);
   rejectOtherSites(headers);
-  if (lacksRequiredCertificate(config, request))
+  const caller = describeCaller(request);
+  if (lacksRequiredCertificate(config, caller))
     throw new HighwaterError(
       'PERMISSION_DENIED',
       'the web console needs a client certificate, because tls-client-auth is required; set super-user or tokens-file to sign in instead',
     );
   // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
   // a token or password can be forwarded.
-  return admit(config, access, request);
+  return admit(config, access, { ...caller, certificateSubject: undefined });
 }
 
 /**
@@ -75,11 +94,11 @@ export function rejectOtherSites({ 'sec-fetch-site': site }: IncomingHttpHeaders
  * Where client certificates are the only protection, a user needs one to see any name. The brokers
  * cannot check this, because the console connects to them with the node's certificate.
  */
-function lacksRequiredCertificate(config: NodeConfig, request: IncomingMessage): boolean {
+function lacksRequiredCertificate(config: NodeConfig, caller: HttpCaller): boolean {
   return (
     config.requiresClientCertificates &&
     !config.requiresAuthentication &&
-    verifiedSubject(request) === undefined
+    caller.certificateSubject === undefined
   );
 }
 
@@ -101,13 +120,13 @@ const resourceLabels = [
 export function metricsAccessCheck(
   config: NodeConfig,
   access: AccessControl,
-): (request: IncomingMessage) => Promise<MetricsView> {
+): (caller: HttpCaller) => Promise<MetricsView> {
   // On other addresses, scrapers use host names that the node does not know.
   const checksHost = isLoopback(config.httpListen.host) && !config.requiresAuthentication;
-  return async (request) => {
-    if (checksHost) requireLoopbackHost(request.headers.host);
-    const principal = await admit(config, access, request, verifiedSubject(request));
-    const seesNames = !lacksRequiredCertificate(config, request);
+  return async (caller) => {
+    if (checksHost) requireLoopbackHost(caller.headers.host);
+    const principal = await admit(config, access, caller);
+    const seesNames = !lacksRequiredCertificate(config, caller);
     return {
       key: seesNames ? `${principal.host} ${permissionsKey(principal)}` : '',
       isVisible: (labels) =>
@@ -128,13 +147,8 @@ export function metricsAccessCheck(
 async function admit(
   config: NodeConfig,
   access: AccessControl,
-  { headers, socket }: IncomingMessage,
-  certificateSubject?: string,
+  { headers, connection, certificateSubject }: HttpCaller,
 ): Promise<Principal> {
-  const connection = formatHostPort({
-    host: socket.remoteAddress ?? '',
-    port: socket.remotePort ?? 0,
-  });
   const principal = await access.signIn(
     httpCredentials(headers, certificateSubject),
     connection,

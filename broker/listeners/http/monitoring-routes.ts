@@ -1,51 +1,71 @@
 /** Routes for monitoring systems: `/healthz`, `/readyz` and `/metrics`. */
-import type { IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { MetricsRegistry } from '../../observability/metrics/registry.ts';
 import type { NodeReadiness } from '../../observability/readiness.ts';
-import type { MetricsView } from './access.ts';
+import { describeCaller, type HttpCaller, type MetricsView } from './access.ts';
 import type { HttpServer } from './http-server.ts';
 import { sendText, toHttpStatus } from './responses.ts';
 
 /** Routes that are unavailable until the node's roles have started. */
 const pathsAfterStartup: readonly string[] = ['/', '/metrics', '/api/live'];
 
-/**
- * Adds `/healthz` (the process is alive) and `/readyz` (the node is serving), plus 503 placeholders
- * for routes that are added later.
- */
+/** Adds the probes, plus 503 placeholders for routes that are added later. */
 export function serveHealth(server: HttpServer, readiness: NodeReadiness): void {
-  server.route('/healthz', (_request, response) => sendText(response, 200, 'ok\n'));
-  server.route('/readyz', (_request, response) => {
-    const reasons = readiness.reasons;
-    if (reasons.length === 0) sendText(response, 200, 'ready\n');
-    else sendText(response, 503, `${reasons.join('\n')}\n`);
-  });
+  serveProbes(server, () => readiness.reasons);
   for (const path of pathsAfterStartup)
     server.route(path, (_request, response) =>
       sendText(response, 503, `the node is starting: ${readiness.reasons.join(', ')}\n`),
     );
 }
 
-/** Adds `/metrics`. `checkAccess` throws to reject a request. */
-export function serveMetrics(
+/** Adds `/healthz` (the process is alive) and `/readyz` (there is no reason not to be ready). */
+export function serveProbes(
   server: HttpServer,
+  findReasons: () => readonly string[] | Promise<readonly string[]>,
+): void {
+  server.route('/healthz', (_request, response) => sendText(response, 200, 'ok\n'));
+  server.route('/readyz', async (_request, response) => {
+    const reasons = await findReasons();
+    if (reasons.length === 0) sendText(response, 200, 'ready\n');
+    else sendText(response, 503, `${reasons.join('\n')}\n`);
+  });
+}
+
+/** An HTTP status, with the metrics or an error message. */
+export interface ScrapeResult {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** Renders the metrics that a caller may see. */
+export type Scrape = (caller: HttpCaller) => Promise<ScrapeResult>;
+
+/** `checkAccess` throws to reject a caller. */
+export function createScrape(
   registry: MetricsRegistry,
   clock: Clock,
-  checkAccess: (request: IncomingMessage) => MetricsView | Promise<MetricsView>,
-): void {
-  const scrape = coalesceScrapes(registry, clock);
-  server.route('/metrics', async (request, response) => {
+  checkAccess: (caller: HttpCaller) => MetricsView | Promise<MetricsView>,
+): Scrape {
+  const render = coalesceScrapes(registry, clock);
+  return async (caller) => {
     let view: MetricsView;
     try {
-      view = await checkAccess(request);
+      view = await checkAccess(caller);
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      return sendText(response, toHttpStatus(error), `${error.message}\n`);
+      return { status: toHttpStatus(error), text: `${error.message}\n` };
     }
-    const text = await scrape(view);
+    return { status: 200, text: await render(view) };
+  };
+}
+
+/** Adds `/metrics`. */
+export function serveMetrics(server: HttpServer, scrape: Scrape): void {
+  server.route('/metrics', async (request, response) => {
+    const { status, text } = await scrape(describeCaller(request));
+    if (status !== 200) return sendText(response, status, text);
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
       .end(text);

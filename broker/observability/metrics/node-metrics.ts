@@ -1,6 +1,10 @@
 /** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
 
-import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
+import {
+  isColocated,
+  isUnderReplicated,
+  partitionMinIsr,
+} from '../../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { usageByTopic } from '../../api/admin/log-usage.ts';
@@ -243,6 +247,14 @@ function addPartitionGauges(registry: MetricsRegistry, node: NodeView): void {
     'highwater_partitions_under_min_isr',
     'Partitions led by this node whose ISR is below min.insync.replicas, so acks=all writes are rejected.',
     count((health) => health.isLeader && health.isUnderMinIsr),
+  );
+  gauge(
+    'highwater_partitions_colocated',
+    'Partitions led by this node that have two replicas on one machine.',
+    (image) =>
+      partitionsOn(image, node.nodeId).filter(
+        ({ partition }) => partition.leader === node.nodeId && isColocated(image, partition),
+      ).length,
   );
 }
 

@@ -11,6 +11,7 @@ import type { Output } from '../../../client/cli/output.ts';
 import { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseAddress } from '../../../proto/model/node-settings.ts';
+import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
 import { ProcessNode } from '../process-node.ts';
@@ -239,13 +240,6 @@ function nodeCount(context: CommandContext): number | undefined {
   if (text === undefined) return undefined;
   if (!/^[1-9]$/.test(text)) throw new UsageError(`--nodes ${text}: expected 1 to 9`);
   return Number(text);
-}
-
-function whenAborted(signal: AbortSignal): Promise<undefined> {
-  return new Promise((done) => {
-    if (signal.aborted) done(undefined);
-    else signal.addEventListener('abort', () => done(undefined), { once: true });
-  });
 }
 
 /** The nodes of `dev --processes`. They exit when this process does. */

@@ -4,12 +4,14 @@
  * has at least two fewer. This lowers the sum of squared counts, so the loop terminates and leaves
  * a balanced cluster unchanged.
  *
- * Rack diversity takes priority and is never reduced, so brokers in racks of different sizes may
- * remain unequal.
+ * Replicas that share a machine are separated first, and no move brings two together. Rack
+ * diversity comes next, so brokers on machines or in racks of different sizes may remain unequal.
  *
  * Ties are broken by a hash. A fixed order would put the same brokers together in every moved
  * partition, and a failed leader's load would then fall on only those few.
  */
+
+import { colocatedReplicas, mayHostReplica } from '../../../proto/metadata/machines.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import {
   assignReplicas,
@@ -20,12 +22,35 @@ import {
 } from './layout.ts';
 
 export function balanceReplicas(layout: Layout): void {
+  for (const topic of layout.topics)
+    for (const partition of topic.partitions) separateColocated(layout, topic, partition);
   // Repeat until stable, because one move may lift a rack constraint on another.
   for (let isStable = false; !isStable; ) {
     isStable = true;
     if (balanceRacks(layout)) isStable = false;
     for (const topic of layout.topics) if (balanceTopic(layout, topic)) isStable = false;
     if (balanceCluster(layout)) isStable = false;
+  }
+}
+
+/** Moves replicas off shared machines, to the least used rack and then the least loaded broker. */
+function separateColocated(layout: Layout, topic: TopicDraft, partition: PartitionDraft): void {
+  const { machines, serving } = layout;
+  if (!partition.described.canMove) return;
+  for (;;) {
+    const { replicas } = partition;
+    const from = colocatedReplicas(machines, replicas).at(-1);
+    if (from === undefined) return;
+    const others = replicas.filter((node) => node !== from);
+    const [to] = serving
+      .filter((node) => mayHostReplica(machines, others, node))
+      .toSorted(
+        (a, b) =>
+          countInRack(layout, others, a) - countInRack(layout, others, b) ||
+          layout.replicas.get(a) - layout.replicas.get(b),
+      );
+    if (to === undefined) return;
+    assignReplicas(layout, topic, partition, replicas.with(replicas.indexOf(from), to));
   }
 }
 
@@ -67,7 +92,7 @@ function moveToOtherRack(
     .at(-1);
   if (from === undefined) return false;
   const [to] = brokers
-    .filter((node) => inRack(node) < inRack(from) - 1 && !replicas.includes(node))
+    .filter((node) => inRack(node) < inRack(from) - 1 && mayMove(layout, partition, from, node))
     .toSorted(order);
   if (to === undefined) return false;
   assignReplicas(
@@ -135,7 +160,7 @@ function findUnbalancedPair(
   return undefined;
 }
 
-/** Moves one replica of the topic if racks allow, choosing a preferred leader when that helps. */
+/** Moves one replica of the topic if any may move, choosing a preferred leader when that helps. */
 function moveReplica(layout: Layout, topic: TopicDraft, from: NodeId, to: NodeId): boolean {
   const isLeaderWanted = topic.leaders.get(from) > topic.leaders.get(to);
   let found: PartitionDraft | undefined;
@@ -161,6 +186,7 @@ function mayMove(
 ): boolean {
   if (!described.canMove || !replicas.includes(from) || replicas.includes(to)) return false;
   const others = replicas.filter((node) => node !== from);
+  if (!mayHostReplica(layout.machines, others, to)) return false;
   return countInRack(layout, others, to) <= countInRack(layout, others, from);
 }
 

@@ -4,11 +4,14 @@
  * Only active brokers are balanced. A fenced or drained broker keeps its replicas because it is
  * expected back, and a removal plans its own reassignments.
  */
+
+import type { BrokerMachines } from '../../../proto/metadata/machines.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 
 export interface DescribedBroker {
   readonly node: NodeId;
   readonly rack: string;
+  readonly machine?: string | undefined;
   /** Not fenced, drained or being removed. */
   readonly isServing: boolean;
 }
@@ -59,6 +62,7 @@ export interface TopicDraft extends BrokerLoad {
 export interface Layout extends BrokerLoad {
   readonly serving: readonly NodeId[];
   readonly racks: ReadonlyMap<NodeId, string>;
+  readonly machines: BrokerMachines<NodeId>;
   readonly topics: readonly TopicDraft[];
 }
 
@@ -69,6 +73,7 @@ export function createLayout({ brokers, topics }: DescribedCluster): Layout {
     ...clusterLoad,
     serving: brokers.filter(({ isServing }) => isServing).map(({ node }) => node),
     racks: new Map(brokers.map(({ node, rack }) => [node, rack])),
+    machines: new Map(brokers.map((broker) => [broker.node, broker])),
     topics: topics.map((partitions) => {
       const topicLoad = emptyLoad();
       for (const { replicas } of partitions)

@@ -1,8 +1,10 @@
 /** Plans the replica sets for a new replication factor. It only adds or only removes replicas. */
+import { findNeighbor, mayHostReplica } from '../../../proto/metadata/machines.ts';
 
 interface Broker {
   readonly node: number;
   readonly rack: string;
+  readonly machine?: string | undefined;
   readonly isServing: boolean;
   /** The number of replicas on the broker, across all topics. */
   readonly replicas: number;
@@ -16,16 +18,17 @@ interface Placement {
 }
 
 /**
- * New replicas go to the least used rack, then the least loaded broker. Removal takes replicas
- * outside the ISR first, then those in the most used rack, and never the leader. A partition stays
- * below `factor` if too few brokers are serving.
+ * New replicas go to an unused machine, in the least used rack, on the least loaded broker. Removal
+ * takes replicas outside the ISR first, then those that share a machine, then those in the most
+ * used rack, and never the leader. A partition stays below `factor` if too few machines are
+ * serving.
  */
 export function planReplicationFactor(
   brokers: readonly Broker[],
   partitions: readonly Placement[],
   factor: number,
 ): { partition: number; from: readonly number[]; to: readonly number[] }[] {
-  const racks = new Map(brokers.map(({ node, rack }) => [node, rack]));
+  const byId = new Map(brokers.map((broker) => [broker.node, broker]));
   const loads = new Map(brokers.map(({ node, replicas }) => [node, replicas]));
   const serving = brokers.filter(({ isServing }) => isServing).map(({ node }) => node);
   const load = (node: number): number => loads.get(node) ?? 0;
@@ -34,14 +37,16 @@ export function planReplicationFactor(
     .map(({ partition, leader, replicas, isr }) => {
       let to = [...replicas];
       const inRack = (node: number): number =>
-        to.filter((other) => racks.get(other) === racks.get(node)).length;
-      const byUsage = (a: number, b: number): number => inRack(a) - inRack(b) || load(a) - load(b);
+        to.filter((other) => byId.get(other)?.rack === byId.get(node)?.rack).length;
+      const sharing = (node: number): number => Number(findNeighbor(byId, to, node) !== undefined);
+      const byUsage = (a: number, b: number): number =>
+        sharing(a) - sharing(b) || inRack(a) - inRack(b) || load(a) - load(b);
       const bySync = (a: number, b: number): number =>
         Number(isr.includes(a)) - Number(isr.includes(b));
       const isGrowing = to.length < factor;
       while (to.length !== factor) {
         const [chosen] = isGrowing
-          ? serving.filter((node) => !to.includes(node)).sort(byUsage)
+          ? serving.filter((node) => mayHostReplica(byId, to, node)).sort(byUsage)
           : to.filter((node) => node !== leader).sort((a, b) => bySync(a, b) || byUsage(b, a));
         if (chosen === undefined) break;
         to = isGrowing ? [...to, chosen] : to.filter((node) => node !== chosen);

@@ -44,7 +44,7 @@ export const clusterVotersCommand: Command = {
       for (const { node: id, hasLostStorage } of voters)
         if (hasLostStorage)
           context.output.note(
-            `node ${id} cannot vote because its storage ID has changed. Remove it from the voters, then add it again.`,
+            `node ${id} cannot vote because its storage ID has changed. Run "highwater cluster replace ${id}".`,
           );
       // A change that was applied has succeeded, even if an election follows it.
       return status === 'unknown' && action === 'list' ? exitCodes.unreachable : exitCodes.ok;

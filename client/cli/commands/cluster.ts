@@ -31,6 +31,7 @@ export const clusterDescribeCommand: Command = {
         offlinePartitions: unknown,
         underReplicatedPartitions: unknown,
         underMinIsrPartitions: unknown,
+        colocatedPartitions: unknown,
       };
       const cluster = { health: health.status, ...lastKnown, ...(isKnown ? {} : masked) };
       if (output.isJson) {
@@ -41,8 +42,9 @@ export const clusterDescribeCommand: Command = {
         });
       } else output.value(cluster);
       output.print('');
+      const machine = brokers.some((broker) => broker.machine !== undefined) ? ['machine'] : [];
       output.rows(
-        ['node', 'address', 'rack', 'state', 'leaders', 'replicas'],
+        ['node', 'address', 'rack', ...machine, 'state', 'leaders', 'replicas'],
         brokers.map((broker) => ({ ...broker, state: isKnown ? broker.state : 'unknown' })),
       );
       output.print('');

@@ -44,7 +44,7 @@ export const topicCreateCommand: Command = {
       name: 'replication-factor',
       short: 'r',
       value: 'COUNT',
-      description: 'Replicas per partition (default 3, or the number of brokers if lower).',
+      description: 'Replicas per partition (default 3, or the number of machines if lower).',
     },
     configOption,
     {
@@ -329,10 +329,11 @@ async function planReplicas(
       from: from.map(nodeId),
       to: to.map(nodeId),
     }));
-  const active = brokers.filter(({ isServing }) => isServing).length;
+  const active = brokers.filter(({ isServing }) => isServing);
+  const machines = new Set(active.map(({ node, machine }) => machine ?? node)).size;
   throw new HighwaterError(
     'INVALID_REPLICATION_FACTOR',
-    `--replication-factor ${factor}: the cluster has only ${plural(active, 'active broker')}`,
+    `--replication-factor ${factor}: the cluster has only ${plural(active.length, 'active broker')} on ${plural(machines, 'machine')}, and each replica needs its own machine`,
   );
 }
 

@@ -89,7 +89,7 @@ function CreateTopic() {
       </Field>
       <Field
         label="Replication factor"
-        hint="Defaults to 3, or the number of brokers if that is lower."
+        hint="Defaults to 3, or the number of machines if that is lower."
       >
         <input name="replicas" type="number" min={1} />
       </Field>

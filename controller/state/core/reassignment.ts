@@ -10,6 +10,8 @@
  * 1. A reassignment never shrinks the ISR below min ISR.
  * 2. A semi-sync member is removed only after the leader has settled the set (rule 6.5).
  * 3. The leader is removed only after it has transferred leadership.
+ * 4. Neither a target nor a cancellation brings two replicas together on one machine (S43). An
+ *    outgoing replica may share a machine with its replacement.
  */
 
 import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';
@@ -19,6 +21,7 @@ import {
   type MetadataImage,
   type TopicImage,
 } from '../../../proto/metadata/image.ts';
+import { countMachines, mayHostReplica } from '../../../proto/metadata/machines.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -41,7 +44,7 @@ import {
   without,
 } from './partition-state.ts';
 import { chooseReplacement, extendByRack } from './topics/placement.ts';
-import { validateCapacity } from './topics/validation.ts';
+import { describeSharedMachine, validateCapacity } from './topics/validation.ts';
 
 export interface Reassignment {
   readonly topic: string;
@@ -87,7 +90,7 @@ export function beginReassignment(
   const adding = without(target, establishedReplicas(partition));
   const removing = without(partition.replicas, [
     ...target,
-    ...droppableReplicas(partition, target, adding),
+    ...droppableReplicas(image, partition, target, adding),
   ]);
   const replicas = [...target, ...removing];
   const { formerReplicas } = partition;
@@ -244,7 +247,13 @@ function surplusReplicas(
   const old = former.filter((node) => isr.includes(node));
   const ranks = [extendByRack(image, old, without(isr, adding)), elr, former, replicas];
   const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));
-  return ranked.slice(Math.max(former.length, minReplicaCount(topic)));
+  const kept: NodeId[] = [];
+  for (const node of ranked) {
+    // Originals that were already colocated may stay so. Cancelling must not cost them a replica.
+    const rivals = former.includes(node) ? without(kept, former) : kept;
+    if (mayHostReplica(image.brokers, rivals, node)) kept.push(node);
+  }
+  return without(ranked, kept.slice(0, Math.max(former.length, minReplicaCount(topic))));
 }
 
 function minReplicaCount({ settings }: TopicImage): number {
@@ -285,6 +294,9 @@ function validateTarget(
       `the partition would have ${all} replicas at once; wait until the current reassignment has removed some`,
     );
   const wanted = targetReplicas(partition);
+  // Only new replicas are checked, so that a colocated partition can be repaired step by step.
+  const shared = describeSharedMachine(image, target, without(target, wanted));
+  if (shared !== undefined) return reject(shared);
   const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);
   if (isSame)
     return reject(`the partition is already assigned, or being reassigned, to ${target.join(',')}`);
@@ -299,9 +311,11 @@ function establishedReplicas(state: PartitionState): readonly NodeId[] {
 /**
  * Lists the replicas of a replaced reassignment that can be dropped at once, because no election
  * depends on them. They would otherwise accumulate and block the removal of their brokers. Only the
- * excess is dropped, since min ISR and a later cancellation depend on the number that remain.
+ * excess is dropped, since min ISR and a later cancellation depend on the number of machines that
+ * remain.
  */
 function droppableReplicas(
+  { brokers }: MetadataImage,
   state: PartitionState,
   target: readonly NodeId[],
   adding: readonly NodeId[],
@@ -309,9 +323,14 @@ function droppableReplicas(
   const { replicas, removing, leader, isr, elr, lastKnownElr, semiSyncMembers } = state;
   if (removing.length === 0 || leader === undefined) return [];
   const idle = without(replicas, [...target, ...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
-  const tooMany = without(replicas, adding).length - targetReplicas(state).length;
+  const needed = targetReplicas(state).length;
+  const dropped: NodeId[] = [];
   // Replicas that were already being removed are at the end of the list.
-  return tooMany > 0 ? idle.slice(-tooMany) : [];
+  for (const node of idle.toReversed()) {
+    const left = without(replicas, [...adding, ...dropped, node]);
+    if (countMachines(brokers, left) >= needed) dropped.push(node);
+  }
+  return dropped;
 }
 
 function describeStep(before: PartitionState, after: PartitionState): string {

@@ -168,6 +168,7 @@ export class DecisionWorld {
       cleanStop: false,
       kernelChanged: false,
       rack: `rack-${id}`,
+      machine: before?.machine,
       host: 'localhost',
       port: 9000 + id,
       peerHost: 'localhost',

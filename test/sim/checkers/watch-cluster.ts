@@ -13,6 +13,7 @@ import {
 import { LeaseChecker } from './leases.ts';
 import { LossTracker } from './losses.ts';
 import { MetadataChecker } from './metadata.ts';
+import { PlacementChecker } from './placement.ts';
 import { ReplicaWatch, type SeenReplica } from './replica-watch.ts';
 import {
   CandidateChecker,
@@ -105,5 +106,6 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
   );
   world.watch(metadata, watch, deletions, new BoundsChecker(world.time, cluster.nodes));
   if (swarm.snapshots !== undefined) world.watch(new SkippedEpochCounter(world, cluster.nodes));
+  if (swarm.machines !== undefined) world.watch(new PlacementChecker(cluster));
   return checkers;
 }

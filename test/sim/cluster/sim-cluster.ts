@@ -14,6 +14,7 @@ import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/vi
 import type { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
+import { machineOf } from './variants/machines.ts';
 import { resizeInternalTopic } from './variants/small-coordinators.ts';
 
 const operator = { name: 'operator', roles: [parseRole('admin') ?? []].flat() };
@@ -75,6 +76,7 @@ export class SimCluster {
           ['roles', roles],
           ['quorum', quorum],
           ...(swarm.hasRacks ? [['rack', `rack-${index + 1}`] as const] : []),
+          ['machine', machineOf(swarm, index + 1) ?? ''],
           ['session-ms', String(swarm.sessionMs)],
           ['heartbeat-ms', String(swarm.heartbeatMs)],
           ['election-ms', String(swarm.electionMs)],

@@ -55,6 +55,8 @@ export class SimNode {
   #disks = 0;
   #damagedDisk: number | undefined;
   #slowMs = 0;
+  /** Changed settings, which take effect at the next start. */
+  readonly overrides = new Map<string, string>();
 
   constructor(world: World, rpc: MemoryRpcNetwork, options: SimNodeOptions) {
     this.#world = world;
@@ -280,6 +282,7 @@ export class SimNode {
       ['insecure-listen', 'true'],
       ['disk-reserve-bytes', '0'],
       ...this.#options.settings,
+      ...this.overrides,
     ]);
   }
 

@@ -140,6 +140,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly metadataHistoryBytes?: number;
   /** Puts node N in `rack-N`. Never drawn at random. */
   readonly hasRacks?: boolean;
+  /** Brokers are dealt out to this many machines. Otherwise each is a machine of its own. */
+  readonly machines?: number;
   /** Extra settings for every node. Never drawn at random. */
   readonly settings?: Readonly<Record<string, string>>;
 }

@@ -13,7 +13,9 @@ import {
   type HostedPartition,
   type MetadataImage,
   partitionsOn,
+  remainingMachineCount,
 } from '../../../../proto/metadata/image.ts';
+import { countMachines } from '../../../../proto/metadata/machines.ts';
 import {
   type MetadataRecord,
   type PartitionState,
@@ -32,7 +34,7 @@ import { type AvoidedBrokers, noAvoidedBrokers } from '../elections/successor.ts
 import { cancelTransfer } from '../elections/transfers.ts';
 import { without } from '../partition-state.ts';
 import { advanceReassignment, beginReassignment, revertReassignment } from '../reassignment.ts';
-import { chooseReplacement, placeableBrokers, remainingBrokers } from '../topics/placement.ts';
+import { chooseReplacement, placeableBrokers } from '../topics/placement.ts';
 
 type Intent = 'serve' | 'drain' | 'remove';
 
@@ -162,7 +164,7 @@ function waitsForFenced(
 
 /**
  * Returns the replica list with `nodeId` replaced, or undefined if no broker can take its place. An
- * internal topic shrinks instead if too few brokers remain. Drained brokers count as remaining.
+ * internal topic shrinks instead if too few machines remain. Drained brokers count as remaining.
  */
 function targetWithout(
   image: MetadataImage,
@@ -174,16 +176,21 @@ function targetWithout(
   const replacement = chooseReplacement(image, partition, nodeId, load);
   if (replacement !== undefined)
     return staying.map((node) => (node === nodeId ? replacement : node));
-  const isPossible = staying.length > 1 && remainingBrokers(image).length < staying.length;
+  const isPossible = staying.length > 1 && remainingMachineCount(image) < staying.length;
   return topic.isInternal && isPossible ? without(staying, [nodeId]) : undefined;
 }
 
 /**
- * Rejects a removal that would leave too few brokers for some partition. At least one broker must
+ * Rejects a removal that would leave too few machines for some partition. At least one broker must
  * also remain, even a drained one, because clients and operators connect only to brokers.
  */
 function validateRemoval(image: MetadataImage, nodeId: NodeId): Rejection | undefined {
-  const left = placeableBrokers(image).filter((broker) => broker.nodeId !== nodeId).length;
+  const placeable = without(
+    placeableBrokers(image).map((broker) => broker.nodeId),
+    [nodeId],
+  );
+  const left = countMachines(image.brokers, placeable);
+  const unit = left < placeable.length ? 'machine' : 'broker';
   const others = [...image.brokers.values()].filter((broker) => broker.nodeId !== nodeId);
   const drained = others.filter(({ intent }) => intent === 'drain').map((broker) => broker.nodeId);
   const undrainHint = drained.length === 0 ? '' : `undo the drain of ${drained.join(', ')}, `;
@@ -192,7 +199,7 @@ function validateRemoval(image: MetadataImage, nodeId: NodeId): Rejection | unde
     if (count <= left) continue;
     return rejected(
       'INVALID_REPLICATION_FACTOR',
-      `cannot remove broker ${nodeId}: topic "${topic.name}" needs ${count} replicas and ${left} brokers would be left; ${undrainHint}add a broker or reassign first`,
+      `cannot remove broker ${nodeId}: topic "${topic.name}" needs ${count} replicas and ${left} ${unit}s would be left; ${undrainHint}add a ${unit} or reassign first`,
       { topic: topic.name, replicas: count, left },
     );
   }

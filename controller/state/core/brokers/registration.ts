@@ -11,6 +11,7 @@ import {
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
+import { featureError } from '../../../../proto/model/feature-levels.ts';
 import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
@@ -37,6 +38,7 @@ export interface Registration {
   /** The machine rebooted since the last write, so unflushed data is gone. */
   readonly kernelChanged: boolean;
   readonly rack: string;
+  readonly machine?: string | undefined;
   readonly host: string;
   readonly port: number;
   readonly peerHost: string;
@@ -60,7 +62,10 @@ export function decideRegistration(
   const { nodeId, incarnationId } = request;
   const before = image.brokers.get(nodeId);
   if (before?.incarnationId === incarnationId) return decided({ brokerEpoch: before.brokerEpoch });
-  const rejection = validateRequest(image, request) ?? rejectDuplicate(before, request, presence);
+  const rejection =
+    validateRequest(image, request) ??
+    validateMachine(image, request) ??
+    rejectDuplicate(before, request, presence);
   if (rejection !== undefined) return rejection;
 
   const storage = before === undefined ? 'known' : assessStorage(before, request);
@@ -75,6 +80,7 @@ export function decideRegistration(
       storageId,
       ...storageBaseline(before, request, storage),
       rack,
+      machine: request.machine,
       host,
       port,
       peerHost,
@@ -114,8 +120,8 @@ function lostVoterEvent(
     subject: `controller ${nodeId}`,
     reason:
       voter.storageId === storageId
-        ? 'its data directory was restored from an older copy; remove it from the voters, empty the directory and add it again'
-        : 'its data directory was replaced, so it cannot vote; remove it from the voters and add it again',
+        ? `its data directory was restored from an older copy; restart it with an empty one, then run "highwater cluster replace ${nodeId}"`
+        : `its data directory was replaced, so it cannot vote; run "highwater cluster replace ${nodeId}"`,
     evidence: { votedWith: voter.storageId, storageId },
   };
 }
@@ -194,6 +200,21 @@ function validateRequest(image: MetadataImage, request: Registration): Rejection
         `the rack name has ${rack.length} characters; the limit is 64`,
         {},
       );
+}
+
+/** Below its feature level a machine is refused, because ignoring it would allow unsafe placement. */
+function validateMachine(
+  { featureLevel }: MetadataImage,
+  { machine }: Registration,
+): Rejection | undefined {
+  if (machine === undefined) return undefined;
+  const unsupported = featureError(featureLevel, 'machines');
+  if (unsupported !== undefined) return rejected(unsupported.code, unsupported.message);
+  if (machine !== '' && machine.length <= limits.maxMachineNameLength) return undefined;
+  return rejected(
+    'INVALID_REQUEST',
+    `the machine name has ${machine.length} characters; expected 1 to ${limits.maxMachineNameLength}`,
+  );
 }
 
 /**

@@ -1,5 +1,6 @@
 /**
- * Replica placement. It is deterministic given a random number, and has these priorities:
+ * Replica placement. It is deterministic given a random number, never puts two replicas of a
+ * partition on one machine (S43), and otherwise has these priorities:
  *
  * 1. Place enough replicas on healthy brokers for the partition to accept writes.
  * 2. Spread each partition over as many racks as possible, even onto brokers that are drained, full
@@ -10,6 +11,7 @@
  *    broker's leaderships over all the others.
  */
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
+import { mayHostReplica } from '../../../../proto/metadata/machines.ts';
 import { PersistentMap } from '../../../../proto/metadata/persistent-map.ts';
 import type { PartitionState } from '../../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
@@ -38,6 +40,8 @@ const penalties = { drained: 1, full: 2, down: 4 } as const;
 interface Candidate {
   readonly nodeId: NodeId;
   readonly rack: string;
+  /** The machine's name, or the node ID of a broker that is a machine of its own. */
+  readonly machine: string | NodeId;
   /** A penalized broker is chosen only for its rack, or when there are too few others. */
   readonly penalty: number;
   /** The final tie-breaker, rotated by the random number. */
@@ -63,7 +67,7 @@ export function placeableBrokers(image: Pick<MetadataImage, 'brokers'>): BrokerI
 
 /**
  * Returns each partition's replicas, with the preferred leader first. Requires at least
- * `replicationFactor` brokers, one of them active.
+ * `replicationFactor` machines, and an active broker.
  */
 export function placeReplicas(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
@@ -75,8 +79,8 @@ export function placeReplicas(
     effectiveMinIsr(settings, replicationFactor),
     effectiveSemiSyncReplicas(settings, replicationFactor),
   );
-  const serving = candidates.filter(({ penalty }) => penalty < penalties.down);
-  const writable = serving.filter(({ penalty }) => penalty < penalties.full);
+  const serving = poolBelow(candidates, penalties.down);
+  const writable = poolBelow(candidates, penalties.full);
   const placed: NodeId[][] = [];
   for (let partition = 0; partition < request.partitions; partition++) {
     // Cluster load matters only for the last partitions, which decide who gets the remainder. Using
@@ -84,9 +88,9 @@ export function placeReplicas(
     const isNearEnd = request.partitions - partition <= candidates.length;
     const chosen: Candidate[] = [];
     while (chosen.length < replicationFactor) {
-      const usable = chosen.length < writable.length ? writable : serving;
-      const isNeeded = chosen.length < Math.min(needed, usable.length);
-      const next = pickBest(isNeeded ? usable : candidates, chosen, isNearEnd);
+      const usable = chosen.length < writable.machines ? writable : serving;
+      const isNeeded = chosen.length < Math.min(needed, usable.machines);
+      const next = pickBest(isNeeded ? usable.candidates : candidates, chosen, isNearEnd);
       if (next === undefined) break;
       if (chosen.length === 0) {
         next.leaders++;
@@ -116,12 +120,12 @@ export function chooseReplacement(
   }: { readonly extra: ReadonlyMap<NodeId, number>; readonly full: ReadonlySet<NodeId> },
 ): NodeId | undefined {
   const staying = without(state.replicas, state.removing);
-  const racks = staying
-    .filter((node) => node !== leaving)
-    .map((node) => image.brokers.get(node)?.rack);
+  const others = staying.filter((node) => node !== leaving);
+  const racks = others.map((node) => image.brokers.get(node)?.rack);
   let best: { nodeId: NodeId; sameRack: number; replicas: number } | undefined;
   for (const { nodeId, rack, state: brokerState } of placeableBrokers(image)) {
-    if (brokerState !== 'active' || staying.includes(nodeId)) continue;
+    if (brokerState !== 'active' || nodeId === leaving) continue;
+    if (!mayHostReplica(image.brokers, others, nodeId)) continue;
     const held = (image.hosting.get(nodeId)?.replicas ?? 0) + (extra.get(nodeId) ?? 0);
     const replicas = full.has(nodeId) ? Infinity : held;
     const sameRack = racks.filter((other) => other === rack).length;
@@ -152,13 +156,14 @@ function buildCandidates(
 ): Candidate[] {
   const brokers = remainingBrokers(image);
   const rotation = Math.floor(random * brokers.length);
-  const candidates = brokers.map(({ nodeId, rack, state, intent }, i): Candidate => {
+  const candidates = brokers.map(({ nodeId, rack, machine, state, intent }, i): Candidate => {
     const hosting = image.hosting.get(nodeId);
     const penalty =
       (intent === 'serve' ? 0 : penalties.drained) + (full?.has(nodeId) ? penalties.full : 0);
     return {
       nodeId,
       rack,
+      machine: machine ?? nodeId,
       penalty: state === 'active' ? penalty : penalties.down,
       rank: (i + rotation) % brokers.length,
       leaders: 0,
@@ -180,6 +185,12 @@ function buildCandidates(
   return candidates;
 }
 
+/** Selects the candidates with a penalty below `limit`, and counts their machines. */
+function poolBelow(all: readonly Candidate[], limit: number) {
+  const candidates = all.filter(({ penalty }) => penalty < limit);
+  return { candidates, machines: new Set(candidates.map(({ machine }) => machine)).size };
+}
+
 function pickBest(
   candidates: readonly Candidate[],
   chosen: readonly Candidate[],
@@ -187,7 +198,7 @@ function pickBest(
 ): Candidate | undefined {
   let best: Candidate | undefined;
   for (const candidate of candidates) {
-    if (chosen.includes(candidate)) continue;
+    if (chosen.some(({ machine }) => machine === candidate.machine)) continue;
     if (best === undefined || compare(candidate, best, chosen, isNearEnd) < 0) best = candidate;
   }
   return best;

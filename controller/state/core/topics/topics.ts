@@ -4,6 +4,7 @@ import { partitionMinIsr, targetReplicas } from '../../../../proto/metadata/elig
 import {
   defaultReplicaCount,
   type MetadataImage,
+  remainingMachineCount,
   type TopicImage,
 } from '../../../../proto/metadata/image.ts';
 import { recoveryEpochFloor } from '../../../../proto/metadata/quorum-recovery.ts';
@@ -27,7 +28,7 @@ import { type AvoidedBrokers, noAvoidedBrokers } from '../elections/successor.ts
 import { nextState, partitionChangedRecord, withIsr } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
 import { diffSettings, editSettings, formatSettings, type SettingEdits } from '../settings.ts';
-import { placeReplicas, remainingBrokers } from './placement.ts';
+import { placeReplicas } from './placement.ts';
 import {
   validateAssignment,
   validateCapacity,
@@ -41,7 +42,7 @@ export interface CreateTopic {
   readonly name: string;
   /** Defaults to the length of `assignment`, or 1. */
   readonly partitions: number | undefined;
-  /** Defaults to 3, or to the number of brokers if that is lower. */
+  /** Defaults to 3, or to the number of machines if that is lower. */
   readonly replicationFactor: number | undefined;
   readonly config: ReadonlyMap<string, string>;
   /** The replicas of each partition, or empty for automatic placement. */
@@ -196,7 +197,7 @@ function validateGrowth(name: string, current: number, total: number): Rejection
  */
 function currentReplicationFactor(image: MetadataImage, state: PartitionState): number {
   const former = state.adding.length > 0 ? state.formerReplicas.length : 0;
-  return Math.max(targetReplicas(state).length, Math.min(former, remainingBrokers(image).length));
+  return Math.max(targetReplicas(state).length, Math.min(former, remainingMachineCount(image)));
 }
 
 interface Shape {

@@ -2,7 +2,12 @@
  * Validates topic requests before they reach the metadata log (F19, F21). Each function returns a
  * rejection, or undefined if the value is acceptable.
  */
-import { type MetadataImage, topicByNormalizedName } from '../../../../proto/metadata/image.ts';
+import {
+  type MetadataImage,
+  remainingMachineCount,
+  topicByNormalizedName,
+} from '../../../../proto/metadata/image.ts';
+import { findNeighbor } from '../../../../proto/metadata/machines.ts';
 import {
   isReservedTopicName,
   isTopicName,
@@ -83,17 +88,35 @@ export function validateReplicationFactor(
 ): Rejection | undefined {
   const brokers = remainingBrokers(image);
   const serving = brokers.filter(({ state }) => state === 'active').length;
-  const to = Math.min(brokers.length, limits.maxReplicationFactor / 2);
+  const machines = remainingMachineCount(image);
+  const to = Math.min(machines, limits.maxReplicationFactor / 2);
   if (serving > 0 && Number.isInteger(factor) && factor >= 1 && factor <= to) return undefined;
   const facts = { replicationFactor: factor, from: 1, to, brokers: brokers.length, serving };
   // This is normal just after a cluster starts, so do not blame the replication factor.
   if (serving === 0) return rejected('BROKER_FENCED', 'no broker is active; retry shortly', facts);
-  const problem = to === 0 ? 'no broker can take replicas' : `expected 1 to ${to}`;
+  const reason =
+    factor > machines && machines < brokers.length
+      ? `, because each replica needs its own machine and the ${brokers.length} brokers run on ${machines}`
+      : '';
   return rejected(
     'INVALID_REPLICATION_FACTOR',
-    `invalid replication factor ${factor}; ${problem}`,
+    `invalid replication factor ${factor}; expected 1 to ${to}${reason}`,
     facts,
   );
+}
+
+/** Explains why `replicas` breaks the machine rule, if one of the `added` replicas does. */
+export function describeSharedMachine(
+  { brokers }: MetadataImage,
+  replicas: readonly NodeId[],
+  added: readonly NodeId[],
+): string | undefined {
+  for (const node of added) {
+    const neighbor = findNeighbor(brokers, replicas, node);
+    if (neighbor !== undefined)
+      return `brokers ${node} and ${neighbor} are both on machine "${brokers.get(node)?.machine}"; each replica needs its own machine`;
+  }
+  return undefined;
 }
 
 /** Validates an explicit replica assignment. */
@@ -121,6 +144,8 @@ export function validateAssignment(
       return reject(`replica list ${replicas.join(',')} contains a broker twice`);
     const unknown = replicas.find((node) => !image.brokers.has(node));
     if (unknown !== undefined) return reject(`broker ${unknown} is not registered`);
+    const shared = describeSharedMachine(image, replicas, replicas);
+    if (shared !== undefined) return reject(shared);
     const departing = replicas.find((node) => image.brokers.get(node)?.intent === 'remove');
     if (departing !== undefined) return reject(`broker ${departing} is being removed`);
     const serves = replicas.some((node) => image.brokers.get(node)?.state === 'active');

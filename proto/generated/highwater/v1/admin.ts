@@ -9,7 +9,7 @@ export interface CreateTopicRequest {
   readonly requestId: string;
   readonly name: string;
   readonly partitions: number;
-  /** 0 means 3, or the number of brokers if that is lower. */
+  /** 0 means 3, or the number of machines if that is lower. */
   readonly replicationFactor: number;
   readonly config: ReadonlyMap<string, string>;
   /** The replicas of each partition. Use instead of `partitions` and `replication_factor`. */
@@ -804,6 +804,8 @@ export interface DescribeClusterResponse {
   readonly underMinIsrPartitions: number;
   /** The responding broker is out of disk space and rejects writes, including reassigned replicas. */
   readonly isDiskFull: boolean;
+  /** Partitions with two replicas on one machine, because a broker has changed its machine. */
+  readonly colocatedPartitions: number;
 }
 
 export const DescribeClusterResponse = {
@@ -820,6 +822,7 @@ export const DescribeClusterResponse = {
     if (message.underReplicatedPartitions !== 0) writer.uint32(80).uint32(message.underReplicatedPartitions);
     if (message.underMinIsrPartitions !== 0) writer.uint32(88).uint32(message.underMinIsrPartitions);
     if (message.isDiskFull) writer.uint32(96).bool(message.isDiskFull);
+    if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
     return writer;
   },
   encode(message: DescribeClusterResponse): readonly Uint8Array[] {
@@ -838,6 +841,7 @@ export const DescribeClusterResponse = {
     let underReplicatedPartitions_: number = 0;
     let underMinIsrPartitions_: number = 0;
     let isDiskFull_: boolean = false;
+    let colocatedPartitions_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -853,11 +857,12 @@ export const DescribeClusterResponse = {
         case 80: underReplicatedPartitions_ = reader.uint32(); break;
         case 88: underMinIsrPartitions_ = reader.uint32(); break;
         case 96: isDiskFull_ = reader.bool(); break;
+        case 232: colocatedPartitions_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, colocatedPartitions: colocatedPartitions_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
@@ -872,6 +877,8 @@ export interface BrokerDescription {
   readonly brokerEpoch: BrokerEpoch;
   readonly leaders: number;
   readonly replicas: number;
+  /** Absent if the broker is a machine of its own. */
+  readonly machine?: string | undefined;
 }
 
 export const BrokerDescription = {
@@ -883,6 +890,7 @@ export const BrokerDescription = {
     if (message.brokerEpoch !== 0) writeVarint64(writer.uint32(40), 'uint64', message.brokerEpoch);
     if (message.leaders !== 0) writer.uint32(48).uint32(message.leaders);
     if (message.replicas !== 0) writer.uint32(56).uint32(message.replicas);
+    if (message.machine !== undefined) writer.uint32(202).string(message.machine);
     return writer;
   },
   encode(message: BrokerDescription): readonly Uint8Array[] {
@@ -896,6 +904,7 @@ export const BrokerDescription = {
     let brokerEpoch_: BrokerEpoch = 0 as BrokerEpoch;
     let leaders_: number = 0;
     let replicas_: number = 0;
+    let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -906,11 +915,12 @@ export const BrokerDescription = {
         case 40: brokerEpoch_ = applyBrand(makeBrokerEpoch, readVarint64(reader, 'uint64', 'broker_epoch'), 'broker_epoch'); break;
         case 48: leaders_ = reader.uint32(); break;
         case 56: replicas_ = reader.uint32(); break;
+        case 202: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, address: address_, rack: rack_, state: state_, brokerEpoch: brokerEpoch_, leaders: leaders_, replicas: replicas_ };
+    return { nodeId: nodeId_, address: address_, rack: rack_, state: state_, brokerEpoch: brokerEpoch_, leaders: leaders_, replicas: replicas_, machine: machine_ };
   },
   decode(bytes: Uint8Array): BrokerDescription {
     return decodeMessage('BrokerDescription', bytes, (reader) => BrokerDescription.read(reader, reader.len));
@@ -1721,6 +1731,8 @@ export interface ChangeVoterRequest {
   readonly remove: boolean;
   /** The peer address (host:port) of the node to add. Defaults to that of its broker registration. */
   readonly address: string;
+  /** When adding, first removes a dead voter with the same node ID. Requires feature level 2. */
+  readonly replace?: boolean | undefined;
 }
 
 export const ChangeVoterRequest = {
@@ -1729,6 +1741,7 @@ export const ChangeVoterRequest = {
     if (message.nodeId !== 0) writer.uint32(16).uint32(message.nodeId);
     if (message.remove) writer.uint32(24).bool(message.remove);
     if (message.address.length > 0) writer.uint32(34).string(message.address);
+    if (message.replace !== undefined) writer.uint32(168).bool(message.replace);
     return writer;
   },
   encode(message: ChangeVoterRequest): readonly Uint8Array[] {
@@ -1739,6 +1752,7 @@ export const ChangeVoterRequest = {
     let nodeId_: NodeId = 0 as NodeId;
     let remove_: boolean = false;
     let address_: string = '';
+    let replace_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1746,11 +1760,12 @@ export const ChangeVoterRequest = {
         case 16: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
         case 24: remove_ = reader.bool(); break;
         case 34: address_ = countValue(reader.string()); break;
+        case 168: replace_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, nodeId: nodeId_, remove: remove_, address: address_ };
+    return { requestId: requestId_, nodeId: nodeId_, remove: remove_, address: address_, replace: replace_ };
   },
   decode(bytes: Uint8Array): ChangeVoterRequest {
     return decodeMessage('ChangeVoterRequest', bytes, (reader) => ChangeVoterRequest.read(reader, reader.len));

@@ -187,6 +187,8 @@ export interface Broker {
   /** Leaderships are being moved off the broker. */
   readonly draining: boolean;
   readonly brokerEpoch: BrokerEpoch;
+  /** Absent if the broker is a machine of its own. */
+  readonly machine?: string | undefined;
 }
 
 export const Broker = {
@@ -198,6 +200,7 @@ export const Broker = {
     if (message.fenced) writer.uint32(40).bool(message.fenced);
     if (message.draining) writer.uint32(48).bool(message.draining);
     if (message.brokerEpoch !== 0) writeVarint64(writer.uint32(56), 'uint64', message.brokerEpoch);
+    if (message.machine !== undefined) writer.uint32(202).string(message.machine);
     return writer;
   },
   encode(message: Broker): readonly Uint8Array[] {
@@ -211,6 +214,7 @@ export const Broker = {
     let fenced_: boolean = false;
     let draining_: boolean = false;
     let brokerEpoch_: BrokerEpoch = 0 as BrokerEpoch;
+    let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -221,11 +225,12 @@ export const Broker = {
         case 40: fenced_ = reader.bool(); break;
         case 48: draining_ = reader.bool(); break;
         case 56: brokerEpoch_ = applyBrand(makeBrokerEpoch, readVarint64(reader, 'uint64', 'broker_epoch'), 'broker_epoch'); break;
+        case 202: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, host: host_, port: port_, rack: rack_, fenced: fenced_, draining: draining_, brokerEpoch: brokerEpoch_ };
+    return { nodeId: nodeId_, host: host_, port: port_, rack: rack_, fenced: fenced_, draining: draining_, brokerEpoch: brokerEpoch_, machine: machine_ };
   },
   decode(bytes: Uint8Array): Broker {
     return decodeMessage('Broker', bytes, (reader) => Broker.read(reader, reader.len));

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
-import { serveMetrics } from '../../../../broker/listeners/http/monitoring-routes.ts';
+import { createScrape, serveMetrics } from '../../../../broker/listeners/http/monitoring-routes.ts';
 import { MetricsRegistry } from '../../../../broker/observability/metrics/registry.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
@@ -21,7 +21,10 @@ describe('/metrics', () => {
       return 1;
     });
     const server = createHttpServer(silentLogger);
-    serveMetrics(server, registry, nodeClock, () => ({ key: '', isVisible: () => true }));
+    serveMetrics(
+      server,
+      createScrape(registry, nodeClock, () => ({ key: '', isVisible: () => true })),
+    );
     const port = await server.listen('127.0.0.1', 0);
     const responses = await Promise.all(
       Array.from({ length: 10 }, () => {

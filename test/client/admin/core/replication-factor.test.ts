@@ -9,6 +9,12 @@ const brokers = ['a', 'a', 'b'].map((rack, index) => ({
 }));
 
 describe('planReplicationFactor', () => {
+  it('adds no replica on a machine that has one', () => {
+    const shards = brokers.map((broker) => ({ ...broker, machine: broker.rack }));
+    const partition = { partition: 0, leader: 1, replicas: [1], isr: [1] };
+    expect(planReplicationFactor(shards, [partition], 3)[0]?.to).toEqual([1, 3]);
+  });
+
   it.each([
     ['adds a replica in another rack', [1], [1], [1, 3]],
     ['removes a replica that shares a rack', [1, 2, 3], [1, 2, 3], [1, 3]],

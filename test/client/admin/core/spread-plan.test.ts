@@ -185,6 +185,31 @@ describe('replica balancing plan', () => {
     }
   });
 
+  it('puts each partition on as many machines as possible, in one pass', () => {
+    const machineLists = fc.array(fc.constantFrom('w', 'x', 'y', 'z'), {
+      minLength: 8,
+      maxLength: 8,
+    });
+    fc.assert(
+      fc.property(layouts(fc.constantFrom('a', 'b')), machineLists, (spec, machines) => {
+        const { brokers, topics } = buildCluster({ ...spec, inactive: [], pinned: [] });
+        const { moves } = planSpread({
+          topics,
+          brokers: brokers.map((broker, i) => ({ ...broker, machine: machines[i] })),
+        });
+        const available = new Set(machines.slice(0, brokers.length)).size;
+        for (const { topic, partition, replicas } of topics.flat()) {
+          const to =
+            moves.find((move) => move.topic === topic && move.partition === partition)?.to ??
+            replicas;
+          expect(new Set(to.map((node) => machines[node - 1])).size).toBe(
+            Math.min(available, replicas.length),
+          );
+        }
+      }),
+    );
+  });
+
   it('separates replicas that share a rack even if the counts are balanced', () => {
     const topics = [
       [

@@ -7,6 +7,7 @@ import { delayedMessages } from './delayed.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
+import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
 import { skippingChanges } from './skipping.ts';
 import { withTransactions } from './transactions.ts';
@@ -58,6 +59,11 @@ export const variants = {
   bridged: {
     description: 'make a leader or the active controller reachable from only one broker',
     reshape: bridgedCuts,
+  },
+  machines: {
+    description: 'run two brokers on one machine; no partition may be placed on both',
+    reshape: withSharedMachine,
+    goals: machineGoals,
   },
   'kafka-groups': {
     description: "add groups that use Kafka's classic and consumer (KIP-848) protocols",

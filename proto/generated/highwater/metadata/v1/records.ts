@@ -317,6 +317,8 @@ export interface BrokerRegistered {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
+  /** Absent if the broker is a machine of its own. Requires feature level 2. */
+  readonly machine?: string | undefined;
 }
 
 export const BrokerRegistered = {
@@ -334,6 +336,7 @@ export const BrokerRegistered = {
     if (message.peerPort !== 0) writer.uint32(88).uint32(message.peerPort);
     if (message.featureMin !== 0) writer.uint32(96).uint32(message.featureMin);
     if (message.featureMax !== 0) writer.uint32(104).uint32(message.featureMax);
+    if (message.machine !== undefined) writer.uint32(250).string(message.machine);
     return writer;
   },
   encode(message: BrokerRegistered): readonly Uint8Array[] {
@@ -353,6 +356,7 @@ export const BrokerRegistered = {
     let peerPort_: number = 0;
     let featureMin_: number = 0;
     let featureMax_: number = 0;
+    let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -369,11 +373,12 @@ export const BrokerRegistered = {
         case 88: peerPort_ = reader.uint32(); break;
         case 96: featureMin_ = reader.uint32(); break;
         case 104: featureMax_ = reader.uint32(); break;
+        case 250: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, machine: machine_ };
   },
   decode(bytes: Uint8Array): BrokerRegistered {
     return decodeMessage('BrokerRegistered', bytes, (reader) => BrokerRegistered.read(reader, reader.len));

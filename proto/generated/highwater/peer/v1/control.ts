@@ -37,6 +37,8 @@ export interface RegisterBrokerRequest {
   readonly featureMax: number;
   /** Replicas with corruption below their stored end. A full list (20,000) stands for all replicas. */
   readonly damaged: readonly DamagedReplica[];
+  /** Absent if the broker is a machine of its own. Requires feature level 2. */
+  readonly machine?: string | undefined;
 }
 
 export const RegisterBrokerRequest = {
@@ -56,6 +58,7 @@ export const RegisterBrokerRequest = {
     if (message.featureMin !== 0) writer.uint32(104).uint32(message.featureMin);
     if (message.featureMax !== 0) writer.uint32(112).uint32(message.featureMax);
     for (const item of message.damaged) DamagedReplica.write(item, writer.uint32(122).fork()).ldelim();
+    if (message.machine !== undefined) writer.uint32(266).string(message.machine);
     return writer;
   },
   encode(message: RegisterBrokerRequest): readonly Uint8Array[] {
@@ -77,6 +80,7 @@ export const RegisterBrokerRequest = {
     let featureMin_: number = 0;
     let featureMax_: number = 0;
     const damaged_: DamagedReplica[] = [];
+    let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -95,11 +99,12 @@ export const RegisterBrokerRequest = {
         case 104: featureMin_ = reader.uint32(); break;
         case 112: featureMax_ = reader.uint32(); break;
         case 122: checkListLimit(damaged_.length, 'damaged'); damaged_.push(DamagedReplica.read(reader, beginNested(reader))); break;
+        case 266: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, damaged: damaged_ };
+    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, damaged: damaged_, machine: machine_ };
   },
   decode(bytes: Uint8Array): RegisterBrokerRequest {
     return decodeMessage('RegisterBrokerRequest', bytes, (reader) => RegisterBrokerRequest.read(reader, reader.len));

@@ -1,0 +1,139 @@
+/** Keeps the process of one shard running. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { type CommandContext, exitCodes } from '../../../client/cli/command.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { Backoff } from '../../../proto/runtime/backoff.ts';
+import type { Timer } from '../../../proto/runtime/clock.ts';
+import type { HttpCaller } from '../../listeners/http/access.ts';
+import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
+import type { Machine } from '../machine.ts';
+import type { RunningNode } from '../node.ts';
+import { ShardChannel, shardEnvironment } from './channel.ts';
+import type { ShardPlan } from './layout.ts';
+
+const restartBackoff = { minMs: 100, maxMs: 10_000 };
+/** A process that ran for this long was not in a crash loop. */
+const stableMs = 30_000;
+
+export class Shard {
+  readonly nodeId: NodeId;
+  /**
+   * Resolves when the shard first listens. Rejects if it exits with an error before that, since a
+   * restart would not free a port or correct a setting.
+   */
+  readonly started: Promise<RunningNode['addresses']>;
+  readonly #machine: Machine;
+  readonly #environment: CommandContext['environment'];
+  readonly #backoff = new Backoff(restartBackoff);
+  #firstStart:
+    | { resolve(addresses: RunningNode['addresses']): void; reject(error: Error): void }
+    | undefined;
+  #child: ChildProcess | undefined;
+  /** Set while the process is listening. */
+  #channel: ShardChannel | undefined;
+  #exitCode: Promise<number | null> = Promise.resolve(null);
+  #restartTimer: Timer | undefined;
+  #restarts = 0;
+  #isStopping = false;
+
+  constructor(
+    { config, settings }: ShardPlan,
+    machine: Machine,
+    environment: CommandContext['environment'],
+  ) {
+    this.nodeId = config.nodeId;
+    this.#machine = machine;
+    this.#environment = shardEnvironment(environment, settings);
+    this.started = new Promise((resolve, reject) => {
+      this.#firstStart = { resolve, reject };
+    });
+    this.#spawn();
+  }
+
+  get restarts(): number {
+    return this.#restarts;
+  }
+
+  /** Why the shard is not ready. Empty if it is. */
+  async readiness(): Promise<readonly string[]> {
+    if (this.#isStopping) return ['stopping'];
+    if (this.#child === undefined) return ['the process has exited and will be restarted'];
+    if (this.#channel === undefined) return ['starting: joining the cluster or opening the logs'];
+    return (await this.#channel.readiness()) ?? ['the process does not respond'];
+  }
+
+  async scrape(caller: HttpCaller): Promise<ScrapeResult | undefined> {
+    return this.#isStopping ? undefined : this.#channel?.scrape(caller);
+  }
+
+  /** Reloads certificates and tokens. A process that is still loading would die of the signal. */
+  reload(): void {
+    if (this.#channel !== undefined) this.#child?.kill('SIGHUP');
+  }
+
+  /** Resolves to whether the shard shut down cleanly. */
+  async stop(): Promise<boolean> {
+    this.#isStopping = true;
+    this.#restartTimer?.cancel();
+    // A service manager may have signalled the shard too, and a second signal would abort its shutdown.
+    if (this.#child?.connected === true) this.#child.disconnect();
+    return (await this.#exitCode) === 0;
+  }
+
+  kill(): void {
+    this.#child?.kill('SIGKILL');
+  }
+
+  #spawn(): void {
+    const { clock, logger } = this.#machine;
+    const startMs = clock.now();
+    // The ID in the arguments only labels the process for tools such as ps.
+    const child = fork(process.argv[1] ?? '', ['server', '--node-id', String(this.nodeId)], {
+      env: this.#environment,
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      // Keeps Ctrl-C from reaching the shards, which the supervisor stops in order.
+      detached: true,
+    });
+    this.#child = child;
+    logger.info('shard-started', 'Started the process of a shard.', {
+      shard: this.nodeId,
+      pid: child.pid,
+    });
+    const channel = new ShardChannel(child, clock, (addresses) => {
+      if (this.#child === child) this.#channel = channel;
+      this.#firstStart?.resolve(addresses);
+      this.#firstStart = undefined;
+    });
+    this.#exitCode = new Promise((resolve) => {
+      const onEnd = (code: number | null, reason: string): void => {
+        resolve(code);
+        if (this.#child === child) this.#onExit(code, reason, clock.now() - startMs);
+      };
+      child.once('exit', (code, signal) => onEnd(code, signal ?? `exit code ${code}`));
+      child.on('error', ({ message }) => onEnd(exitCodes.failed, message));
+    });
+  }
+
+  #onExit(code: number | null, reason: string, uptimeMs: number): void {
+    const { clock, logger } = this.#machine;
+    this.#child = undefined;
+    this.#channel = undefined;
+    if (this.#isStopping) return;
+    if (this.#firstStart !== undefined && code !== null && code !== exitCodes.ok) {
+      const message = `the shard with node ID ${this.nodeId} failed to start (${reason}); see its error above`;
+      return this.#firstStart.reject(new HighwaterError('INVALID_CONFIG', message));
+    }
+    if (uptimeMs >= stableMs) this.#backoff.reset();
+    const delayMs = this.#backoff.nextDelayMs();
+    logger.error('shard-exited', 'The process of a shard exited and will be restarted.', {
+      shard: this.nodeId,
+      reason,
+      delayMs,
+    });
+    this.#restartTimer = clock.after(delayMs, () => {
+      this.#restarts++;
+      this.#spawn();
+    });
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * `highwater cluster replace`: restores the vote of a node that has returned with an empty data
+ * directory, and waits until it has copied its replicas.
+ */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { ClusterInfo, VoterInfo } from '../../admin/cluster-admin.ts';
+import type { Client } from '../../client.ts';
+import { sleep } from '../../waiting.ts';
+import { integerOption, parseNodeList } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { plural } from '../output.ts';
+import { pollIntervalMs, pollUntilZero } from '../progress.ts';
+
+/** Consecutive polls to tolerate in which no lagging replica has a leader, as in an election. */
+const maxLeaderlessPolls = 20;
+
+export const clusterReplaceCommand: Command = {
+  positionals: ['<nodes>'],
+  options: [
+    {
+      name: 'address',
+      value: 'HOST:PORT',
+      description: 'Peer address of a controller-only node, if it has changed.',
+    },
+    {
+      name: 'wait-timeout',
+      value: 'MS',
+      description: 'How long to wait for each new node to join. Copying has no time limit.',
+      default: '60000',
+    },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater cluster replace 3',
+    'highwater cluster replace 3,3001,3002',
+    'highwater cluster replace 3 --address 10.0.0.7:9093',
+  ],
+  run: (context) =>
+    withClient(context, async (client) => {
+      const nodes = parseNodeList(context.positionals[0] ?? '', 'nodes');
+      if (nodes.length > 1 && context.has('address'))
+        throw new UsageError('--address requires a single node');
+      const cluster = await client.admin.describeCluster({ signal: context.signal });
+      const members = nodes.map((node) => findMember(cluster, node));
+      for (const member of members) await waitToJoin(client, context, member);
+      for (const { node, voter } of members) {
+        await waitForReplicas(client, context, node);
+        const isVoter = voter !== undefined;
+        context.output.result(`Node ${node} is in sync, and is ${isVoter ? 'a' : 'not a'} voter.`, {
+          node,
+          isVoter,
+        });
+      }
+      return exitCodes.ok;
+    }),
+};
+
+/** The roles that a node had when the command started. */
+interface Member {
+  readonly node: number;
+  readonly isBroker: boolean;
+  readonly voter: VoterInfo | undefined;
+}
+
+function findMember({ brokers, voters }: ClusterInfo, node: number): Member {
+  const isBroker = brokers.some((broker) => broker.node === node);
+  const voter = voters.find((candidate) => candidate.node === node);
+  if (isBroker || voter !== undefined) return { node, isBroker, voter };
+  throw new UsageError(
+    `node ${node} is neither a broker nor a voter. Run "highwater cluster describe" to list them.`,
+  );
+}
+
+/** Retries while the new node is starting, and prints each new reason for the wait. */
+async function waitToJoin(client: Client, context: CommandContext, member: Member): Promise<void> {
+  const clock = commandClock(context);
+  const deadlineMs = clock.now() + (integerOption(context, 'wait-timeout', 0) ?? 0);
+  let reported = '';
+  for (;;) {
+    try {
+      return await join(client, context, member);
+    } catch (caught) {
+      const { code, message, retriable } = HighwaterError.from(caught);
+      if (!(retriable || code === 'INVALID_VOTERS') || clock.now() >= deadlineMs) throw caught;
+      if (message !== reported) context.output.note(`Waiting: ${message}`);
+      reported = message;
+    }
+    await sleep(clock, pollIntervalMs, context.signal);
+  }
+}
+
+async function join(
+  { admin }: Client,
+  context: CommandContext,
+  { node, isBroker, voter }: Member,
+): Promise<void> {
+  const { signal } = context;
+  const { brokers } = await admin.describeCluster({ signal });
+  if (
+    isBroker &&
+    !brokers.some((broker) => broker.node === node && broker.state.startsWith('active'))
+  )
+    throw new HighwaterError(
+      'BROKER_FENCED',
+      `node ${node} is down; start its replacement with node-id ${node} and an empty data directory`,
+    );
+  if (voter === undefined) return;
+  // The controller takes a broker's address from its new registration.
+  const address = context.option('address') ?? (isBroker ? '' : voter.address);
+  await admin.addVoter(node, { replace: true, address, signal });
+}
+
+/** Throws if only replicas remain that have no leader to copy from. */
+function waitForReplicas({ admin }: Client, context: CommandContext, node: number): Promise<void> {
+  let leaderlessPolls = 0;
+  const countLagging = async (): Promise<number> => {
+    const lagging = await admin.laggingReplicas(node, { signal: context.signal });
+    leaderlessPolls = lagging.some(({ leader }) => leader !== undefined) ? 0 : leaderlessPolls + 1;
+    const [first] = lagging;
+    if (first === undefined || leaderlessPolls <= maxLeaderlessPolls) return lagging.length;
+    throw new HighwaterError(
+      'INVALID_REASSIGNMENT',
+      `node ${node} has joined, but has no leader to copy ${plural(lagging.length, 'partition')} from; start with "highwater cluster elect ${first.topic}/${first.partition} --dry-run"`,
+    );
+  };
+  return pollUntilZero(
+    context,
+    countLagging,
+    (count) => `node ${node} is still copying ${plural(count, 'replica')}`,
+  );
+}
