@@ -25,6 +25,8 @@ import type { MetadataSource } from './metadata-source.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
 import { DeliveryApi } from './queue/delivery-api.ts';
+import { QueueAdminApi } from './queue/queue-admin-api.ts';
+import { QueueMembershipApi } from './queue/queue-membership-api.ts';
 import { QueueProgress } from './queue/queue-progress.ts';
 import { ShareLeaders } from './queue/share-leaders.ts';
 import { TransactionApi } from './transaction/transaction-api.ts';
@@ -44,10 +46,11 @@ export interface BrokerApi {
   readonly delivery: DeliveryApi;
   /** For the broker's own wiring. Listeners use `delivery`. */
   readonly shareLeaders: ShareLeaders;
-  readonly progress: QueueProgress;
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
+  readonly queues: QueueAdminApi;
+  readonly queueMembership: QueueMembershipApi;
 }
 
 export interface BrokerApiOptions
@@ -94,7 +97,6 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     fetch,
     plain,
     shareLeaders,
-    progress,
     delivery: new DeliveryApi({ ...dependencies, shareLeaders }),
     offsets,
     locks: new LockApi({ ...dependencies, offsets, guards }),
@@ -105,5 +107,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     routing: new RoutingApi({ ...dependencies, admin }),
     admin,
     access: new AccessApi({ ...dependencies, admin }),
+    queues: new QueueAdminApi({ ...dependencies, progress }),
+    queueMembership: new QueueMembershipApi(dependencies),
   };
 }

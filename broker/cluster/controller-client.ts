@@ -2,6 +2,7 @@
 
 import type { ReportHangingTransactionRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { type ControlMethod, controlMethods } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -42,7 +43,7 @@ const retryDelayMs = 50;
 /** Forwarded changes are encoded as the messages of the public admin service. */
 const changeMethods: {
   readonly [Kind in AdminChangeKind]: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>;
-} = adminService;
+} = { ...adminService, ...queueService };
 
 export class ControllerClient implements ControllerGateway {
   readonly #options: ControllerClientOptions;

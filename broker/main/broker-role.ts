@@ -16,7 +16,7 @@ import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { ControllerClient } from '../cluster/controller-client.ts';
 import { MetadataCache } from '../cluster/metadata-cache.ts';
 import type { AdvertisedAddresses } from '../cluster/registration.ts';
-import type { GroupState } from '../coordinator/group/core/group-state.ts';
+import { type GroupState, groupType } from '../coordinator/group/core/group-state.ts';
 import {
   createGroupCoordinator,
   type GroupCoordinator,
@@ -161,7 +161,8 @@ export class BrokerRole {
 
   /** The consumer groups that this broker coordinates. */
   *groups(): Iterable<GroupState> {
-    for (const shard of this.#groups?.readyShards() ?? []) yield* shard.peekAll();
+    for (const shard of this.#groups?.readyShards() ?? [])
+      for (const group of shard.peekAll()) if (groupType(group) !== 'share') yield group;
   }
 
   /** The partitions of queues that this broker leads. */

@@ -6,6 +6,7 @@ import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { transactionService } from '../../proto/generated/highwater/v1/transaction.ts';
 import type { StreamMethod, UnaryMethod } from '../../proto/runtime/rpc.ts';
 
@@ -19,6 +20,7 @@ const services = [
   lockService,
   metadataService,
   produceService,
+  queueService,
   transactionService,
 ];
 

@@ -18,8 +18,8 @@ import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import type {
   AdminChange,
-  AdminChangeKind,
   AdminChangeResult,
+  ClusterChangeKind,
   ControllerGateway,
   EventPage,
   VoterLiveness,
@@ -71,7 +71,7 @@ type Permission = readonly [Operation, Resource];
 const alterCluster = (): Permission => ['alter', { kind: 'cluster' }];
 
 const requiredPermission: {
-  readonly [Kind in AdminChangeKind]: (request: AdminChange<Kind>) => Permission;
+  readonly [Kind in ClusterChangeKind]: (request: AdminChange<Kind>) => Permission;
 } = {
   createTopic: ({ name }) => ['create', { kind: 'topic', name }],
   deleteTopic: ({ name }) => ['delete', { kind: 'topic', name }],
@@ -93,7 +93,7 @@ const requiredPermission: {
 
 /** Whether a request has options that a level-1 controller would ignore, and so do something else. */
 const hasLevelTwoOptions: {
-  readonly [Kind in AdminChangeKind]?: (request: AdminChange<Kind>) => boolean;
+  readonly [Kind in ClusterChangeKind]?: (request: AdminChange<Kind>) => boolean;
 } = {
   deleteTopic: ({ topicId }) => topicId !== undefined,
   alterTopic: ({ resetOthers, lists, validateOnly }) =>
@@ -130,7 +130,7 @@ export class AdminApi {
     this.#options = options;
   }
 
-  async change<Kind extends AdminChangeKind>(
+  async change<Kind extends ClusterChangeKind>(
     context: RequestContext,
     kind: Kind,
     request: AdminChange<Kind>,
@@ -155,7 +155,7 @@ export class AdminApi {
    * Like `change`, for clients that have no request IDs and cannot wait for a revision themselves.
    * It resolves once this broker's metadata shows the change.
    */
-  async apply<Kind extends AdminChangeKind>(
+  async apply<Kind extends ClusterChangeKind>(
     context: RequestContext,
     kind: Kind,
     request: Omit<AdminChange<Kind>, 'requestId'>,

@@ -244,7 +244,7 @@ export class GroupApi {
     });
   }
 
-  /** Lists the groups that this broker coordinates and the client may describe. */
+  /** Lists the consumer groups that this broker coordinates and the client may describe. */
   async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
     const { admission, coordinator } = this.#options;
     const leftOut = coordinator.ledElsewhere();
@@ -253,6 +253,7 @@ export class GroupApi {
     );
     const visible = lists
       .flat()
+      .filter(({ type }) => type !== 'share')
       .filter(({ group }) => admission.allows(context, 'describe', { kind: 'group', name: group }));
     return { ...groupPage(visible, page), leftOut };
   }
@@ -266,7 +267,7 @@ export class GroupApi {
       group,
       (state) => state && groupRoster(shard, state, metadata.image),
     );
-    if (roster === undefined) throw unknownGroup(group);
+    if (roster === undefined || roster.type === 'share') throw unknownGroup(group);
     return restrictRoster(roster, (topic) => this.#options.admission.maySeeTopic(context, topic));
   }
 
@@ -285,7 +286,7 @@ export class GroupApi {
             positions: snapshotPositions(state, metadata.image),
           },
       );
-      if (snapshot === undefined) throw unknownGroup(group);
+      if (snapshot === undefined || snapshot.type === 'share') throw unknownGroup(group);
       const { positions, ...description } = snapshot;
       const isVisible = (topic: string): boolean =>
         this.#options.admission.maySeeTopic(context, topic);

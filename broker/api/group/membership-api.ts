@@ -153,7 +153,7 @@ export class MembershipApi {
 }
 
 /** Kafka allows any client ID. It is only a label here, so it is tidied instead of rejected. */
-function printableClientId(clientId: string): string {
+export function printableClientId(clientId: string): string {
   return Buffer.from(clientId)
     .toString('utf8', 0, limits.maxClientIdBytes)
     .replace(/\p{Cc}/gu, '?');

@@ -3,12 +3,13 @@
 import type { MetadataImage, QueueImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import type { Revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
-import type { RequestContext } from '../request.ts';
+import type { AdminChange, ControllerGateway, QueueChangeKind } from '../controller-gateway.ts';
+import { type MetadataSource, waitForLatestMetadata, waitForRevision } from '../metadata-source.ts';
+import { type RequestContext, responseDeadline } from '../request.ts';
 
 interface Dependencies {
   readonly admission: Admission;
@@ -45,5 +46,36 @@ export function requireQueue(image: MetadataImage, name: string): QueueImage {
   if (queue !== undefined) return queue;
   throw new HighwaterError('UNKNOWN_QUEUE', `queue "${name}" does not exist`, {
     facts: { queue: name },
+  });
+}
+
+/** Applies and audits an authorized change, and resolves once this broker's metadata shows it. */
+export async function changeQueue<Kind extends QueueChangeKind>(
+  dependencies: Dependencies,
+  context: RequestContext,
+  kind: Kind,
+  request: AdminChange<Kind>,
+): Promise<{ revision: Revision }> {
+  const { admission, controller, clock } = dependencies;
+  const { revision } = await admission.audited(context, kind, request, () =>
+    controller.change(kind, request, context),
+  );
+  await waitForRevision(dependencies, revision, responseDeadline(context, clock), context.signal);
+  return { revision };
+}
+
+/** Creates a missing queue with the default settings. Kafka has no request that creates a share group. */
+export async function ensureQueue(
+  dependencies: Dependencies,
+  context: RequestContext,
+  name: string,
+): Promise<void> {
+  if (dependencies.metadata.image.queues.has(name)) return;
+  await changeQueue(dependencies, context, 'alterQueue', {
+    requestId: '',
+    name,
+    set: new Map(),
+    reset: [],
+    createIfMissing: true,
   });
 }

@@ -4,8 +4,6 @@
  */
 
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
 import {
   addedBytes,
   type ClassicJoin,
@@ -27,7 +25,6 @@ import {
   type ClassicHead,
   type ClassicMember,
   emptyGroup,
-  type GroupRecord,
   type GroupState,
 } from './core/group-state.ts';
 import {
@@ -37,28 +34,8 @@ import {
   toError,
   unknownMember,
 } from './core/membership.ts';
+import type { GroupHost } from './group-host.ts';
 import { MemberSessions } from './member-sessions.ts';
-
-/** The parts of the shard that classic groups run on. */
-export interface ClassicHost {
-  readonly groups: ReadonlyMap<string, GroupState>;
-  readonly clock: Clock;
-  readonly writer: Pick<
-    ShardWriter<GroupRecord>,
-    'isWritable' | 'checkWritable' | 'confirmLeadership'
-  >;
-  /** Returns a group, blank if it does not exist. Throws unless the shard can accept a request. */
-  open(group: string): GroupState;
-  checkGroupLimit(group: string): void;
-  write(records: readonly GroupRecord[], done: CommitCallback): void;
-  /** Resolves once everything written so far is committed. */
-  committed(): Promise<void>;
-  log(
-    event: 'member-joined' | 'member-left' | 'member-expired' | 'member-late',
-    group: GroupState,
-    members: readonly string[],
-  ): void;
-}
 
 /** A generation as one member sees it. */
 export interface ClassicView extends Omit<ClassicHead, 'phase'> {
@@ -95,7 +72,7 @@ const maxIssuedIds = 4_096;
 const initialDelayMs = 500;
 
 export class ClassicGroups {
-  readonly #host: ClassicHost;
+  readonly #host: GroupHost;
   readonly #sessions = new MemberSessions();
   readonly #barriers = new Map<string, Barrier>();
   /** Member IDs that were issued but have not joined yet, oldest first. */
@@ -103,7 +80,7 @@ export class ClassicGroups {
   /** The metadata and assignments of all members. */
   #bytes = 0;
 
-  constructor(host: ClassicHost) {
+  constructor(host: GroupHost) {
     this.#host = host;
   }
 
@@ -166,11 +143,7 @@ export class ClassicGroups {
   }
 
   /** Removes members of the group. The caller has checked that the log is writable. */
-  remove(
-    group: string,
-    members: readonly string[],
-    event: Parameters<ClassicHost['log']>[0],
-  ): void {
+  remove(group: string, members: readonly string[], event: Parameters<GroupHost['log']>[0]): void {
     if (members.length === 0) return;
     const state = this.#state(group);
     this.#host.log(event, state, members);

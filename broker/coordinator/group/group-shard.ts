@@ -51,9 +51,11 @@ import {
   pollStatus,
 } from './core/polling.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
+import type { GroupHost } from './group-host.ts';
 import { type MemberConnection, MemberSessions } from './member-sessions.ts';
 import type { PatternMatcher } from './patterns.ts';
 import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
+import { ShareGroups } from './share-groups.ts';
 import { affectedByTopicChange, groupTopics, topicCatalog } from './subscriptions.ts';
 
 export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
@@ -100,6 +102,7 @@ const eventMessages = {
 /** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
 export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   readonly classic: ClassicGroups;
+  readonly share: ShareGroups;
   readonly #options: GroupShardOptions;
   readonly #sessions = new MemberSessions();
   /** Not persisted, because a new coordinator rebalances every group. */
@@ -110,7 +113,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   constructor(options: GroupShardOptions) {
     super(groupStateMachine, options);
     this.#options = options;
-    this.classic = new ClassicGroups({
+    const host: GroupHost = {
       groups: this.state,
       clock: options.clock,
       writer: this.writer,
@@ -119,7 +122,9 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       write: (records, done) => this.write(records, done),
       committed: () => this.writeAndWait([]),
       log: (event, state, members) => this.#log(event, state, members),
-    });
+    };
+    this.classic = new ClassicGroups(host);
+    this.share = new ShareGroups(host, options.image);
   }
 
   /** Adds or reconnects a member. Its assignments are sent to `connection`. Throws if rejected. */
@@ -314,6 +319,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     }
     this.#runPendingRebalances();
     this.classic.tick();
+    this.share.tick();
   }
 
   expireOffsets(times: ExpiryClock): void {
@@ -345,6 +351,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     for (const { group, members } of this.state.values())
       for (const member of members.keys()) this.#sessions.expect(group, member, nowMs);
     this.classic.onLoaded();
+    this.share.onLoaded();
     this.topicsChanged();
   }
 

@@ -11,6 +11,7 @@
  */
 import type {
   ClassicMemberState,
+  MemberState,
   PendingOffset,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import {
@@ -55,6 +56,11 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
         kind: 'classicMember',
         value: record.member,
       });
+    case 'share-member':
+      return encodeValue(['m', record.group, record.member.member], {
+        kind: 'shareMember',
+        value: record.member,
+      });
     case 'member-removed':
       return encodeTombstone(['m', record.group, record.member]);
     case 'offset':
@@ -94,29 +100,15 @@ export function decodeGroupRecord(
       const phase = classicPhases.find((known) => known === classic.phase);
       return phase && { kind: 'head', group, generation, assignor, classic: { ...classic, phase } };
     }
+    case 'shareMember':
+      if (kind !== 'm' || name === undefined) return undefined;
+      return { kind: 'share-member', group, member: { ...body.value, member: name } };
     case 'classicMember':
       if (kind !== 'm' || name === undefined) return undefined;
       return { kind: 'classic-member', group, member: toClassicMember(name, body.value) };
-    case 'member': {
+    case 'member':
       if (kind !== 'm' || name === undefined) return undefined;
-      const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = body.value;
-      const member: Member = {
-        member: name,
-        instance,
-        clientHost,
-        subscription: { topics, pattern: topicPattern, subscriber: body.value.subscriber },
-        sessionTimeoutMs,
-        held: new Map(
-          body.value.held.flatMap(
-            ({ partition: id, given, revoked }): [PartitionKey, Ownership][] =>
-              id === undefined ? [] : [[toPartitionKey(id), { given, revoked }]],
-          ),
-        ),
-        target: new Set(body.value.target.map(toPartitionKey)),
-        polling: body.value.polling,
-      };
-      return { kind: 'member', group, member };
-    }
+      return { kind: 'member', group, member: toMember(name, body.value) };
     case 'pendingOffset':
       return decodePendingOffset(parts, body.value);
     case 'offset': {
@@ -232,6 +224,24 @@ function memberMessage(member: Member) {
     })),
     target: Array.from(member.target, parsePartitionKey),
     polling: member.polling,
+  };
+}
+
+function toMember(name: string, stored: MemberState): Member {
+  const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = stored;
+  return {
+    member: name,
+    instance,
+    clientHost,
+    subscription: { topics, pattern: topicPattern, subscriber: stored.subscriber },
+    sessionTimeoutMs,
+    held: new Map(
+      stored.held.flatMap(({ partition: id, given, revoked }): [PartitionKey, Ownership][] =>
+        id === undefined ? [] : [[toPartitionKey(id), { given, revoked }]],
+      ),
+    ),
+    target: new Set(stored.target.map(toPartitionKey)),
+    polling: stored.polling,
   };
 }
 

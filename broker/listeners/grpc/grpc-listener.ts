@@ -10,8 +10,8 @@ import type { RpcRegistry, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type {
   AdminChange,
-  AdminChangeKind,
   AdminChangeResult,
+  ClusterChangeKind,
   EventPage,
 } from '../../api/controller-gateway.ts';
 import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
@@ -21,6 +21,7 @@ import { registerGroupService } from './group-service.ts';
 import { registerLockService } from './lock-service.ts';
 import { type BrokerIdentity, MethodRouter } from './method-router.ts';
 import { registerProduceService } from './produce-service.ts';
+import { registerQueueService } from './queue-service.ts';
 import { registerTransactionService } from './transaction-service.ts';
 
 export function registerGrpcServices(
@@ -33,6 +34,7 @@ export function registerGrpcServices(
   registerFetchService(router, api);
   registerDeliveryService(router, api);
   registerGroupService(router, api);
+  registerQueueService(router, api);
   registerTransactionService(router, api);
   registerMetadataService(router, api);
   registerLockService(router, api);
@@ -58,7 +60,7 @@ function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi):
 }
 
 function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi): void {
-  const registerChange = <Kind extends AdminChangeKind>(
+  const registerChange = <Kind extends ClusterChangeKind>(
     kind: Kind,
     method: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>,
   ): void => router.unary(method, (context, request) => admin.change(context, kind, request));

@@ -14,6 +14,7 @@ export const featureName = 'highwater.version';
 
 /** Clients that know KIP-890 use it only if this feature is finalized at version 2. */
 const transactionFeature = 'transaction.version';
+const shareFeature = 'share.version';
 
 export function registerApiVersions(router: KafkaRouter, { metadata }: BrokerApi): void {
   router.register(apiVersionsApi, {
@@ -36,11 +37,14 @@ function describeFeatures(level: number): ResponseOf<typeof apiVersionsApi> {
   const supportedFeatures = [
     { name: featureName, minVersion: featureMin, maxVersion: featureMax },
     { name: transactionFeature, minVersion: 1, maxVersion: 2 },
+    { name: shareFeature, minVersion: 1, maxVersion: 1 },
   ];
   if (level === 0) return { supportedFeatures };
   const finalizedFeatures = [{ name: featureName, minVersionLevel: level, maxVersionLevel: level }];
   if (supportsFeature(level, 'transactions'))
     finalizedFeatures.push({ name: transactionFeature, minVersionLevel: 2, maxVersionLevel: 2 });
+  if (supportsFeature(level, 'queues'))
+    finalizedFeatures.push({ name: shareFeature, minVersionLevel: 1, maxVersionLevel: 1 });
   return { supportedFeatures, finalizedFeatures, finalizedFeaturesEpoch: level };
 }
 

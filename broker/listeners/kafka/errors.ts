@@ -40,6 +40,7 @@ const commonCodes: CodeTable = {
   OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
   UNKNOWN_USER: 'RESOURCE_NOT_FOUND',
   UNKNOWN_GROUP: 'GROUP_ID_NOT_FOUND',
+  UNKNOWN_QUEUE: 'GROUP_ID_NOT_FOUND',
   UNKNOWN_MEMBER: 'UNKNOWN_MEMBER_ID',
   STALE_GENERATION: 'ILLEGAL_GENERATION',
   GROUP_NOT_EMPTY: 'NON_EMPTY_GROUP',
@@ -134,7 +135,7 @@ export const metadataError = createMapping('LEADER_NOT_AVAILABLE', {
   PERMISSION_DENIED: 'TOPIC_AUTHORIZATION_FAILED',
 });
 
-/** For Fetch, ListOffsets and OffsetForLeaderEpoch. */
+/** For Fetch, ListOffsets, OffsetForLeaderEpoch, ShareFetch and ShareAcknowledge. */
 export const fetchError = createMapping('OFFSET_NOT_AVAILABLE', {
   ...wrongBroker('NOT_LEADER_OR_FOLLOWER'),
   ...storageFailure('KAFKA_STORAGE_ERROR'),

@@ -21,10 +21,9 @@ import {
 } from '../../coordinator/group/core/consumer-protocol.ts';
 import type { GroupType } from '../../coordinator/group/core/group-state.ts';
 import { groupError } from './errors.ts';
-import { operationBits } from './operations.ts';
+import { groupOperations } from './operations.ts';
 import { servePerKey } from './per-key.ts';
 import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
 
 type ClassicGroup = ElementOf<ResponseOf<typeof describeGroupsApi>['groups']>;
 type ConsumerGroup = ElementOf<ResponseOf<typeof consumerGroupDescribeApi>['groups']>;
@@ -35,21 +34,16 @@ const firstNotFoundVersion = 6;
 const consumerMemberType = 1;
 const consumerStates = { empty: 'Empty', reconciling: 'Reconciling', stable: 'Stable' };
 
-export function registerGroupAdmin(router: KafkaRouter, { groups, admission }: BrokerApi): void {
-  const operations = (context: KafkaContext, name: string, isWanted: boolean) =>
-    isWanted
-      ? {
-          authorizedOperations: operationBits(
-            admission.authorizedOperations(context, { kind: 'group', name }),
-          ),
-        }
-      : {};
+export function registerGroupAdmin(
+  router: KafkaRouter,
+  { groups, queues, admission }: BrokerApi,
+): void {
   router.register(listGroupsApi, {
     async handle(context, { statesFilter, typesFilter }) {
       const [hasState, hasType] = [createFilter(statesFilter), createFilter(typesFilter)];
       const list = await groups.list(context, { after: '', maxGroups: 0 });
       return {
-        groups: list.groups
+        groups: [...list.groups, ...(await queues.listAsGroups(context))]
           .map(toListing)
           .filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
       };
@@ -62,7 +56,7 @@ export function registerGroupAdmin(router: KafkaRouter, { groups, admission }: B
     async handle(context, request) {
       const describe = async (name: string): Promise<ClassicGroup> => ({
         ...toClassicGroup(await groups.roster(context, name)),
-        ...operations(context, name, request.includeAuthorizedOperations),
+        ...(request.includeAuthorizedOperations && groupOperations(admission, context, name)),
       });
       const fail = (groupId: string, error: HighwaterError): ClassicGroup => {
         if (error.code !== 'UNKNOWN_GROUP') return failed(groupId, error);
@@ -80,7 +74,7 @@ export function registerGroupAdmin(router: KafkaRouter, { groups, admission }: B
     async handle(context, request) {
       const describe = async (name: string): Promise<ConsumerGroup> => ({
         ...toConsumerGroup(await groups.roster(context, name)),
-        ...operations(context, name, request.includeAuthorizedOperations),
+        ...(request.includeAuthorizedOperations && groupOperations(admission, context, name)),
       });
       return { groups: await servePerKey(context, request.groupIds, describe, failed) };
     },
@@ -88,8 +82,14 @@ export function registerGroupAdmin(router: KafkaRouter, { groups, admission }: B
   });
   router.register(deleteGroupsApi, {
     async handle(context, { groupsNames }) {
-      const remove = (group: string) =>
-        groups.delete(context, { group }).then(() => ({ groupId: group }));
+      const remove = async (group: string) => {
+        await groups.delete(context, { group }).catch((error: unknown) => {
+          if (HighwaterError.from(error).code !== 'UNKNOWN_GROUP' || !queues.has(group))
+            throw error;
+          return queues.delete(context, { requestId: '', name: group });
+        });
+        return { groupId: group };
+      };
       return { results: await servePerKey(context, groupsNames, remove, failed) };
     },
     fail: (error, { groupsNames }) => ({ results: groupsNames.map((name) => failed(name, error)) }),

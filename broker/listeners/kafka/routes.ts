@@ -17,6 +17,9 @@ import { registerMetadata } from './metadata.ts';
 import { registerProduce } from './produce.ts';
 import { KafkaRouter, type Route } from './router.ts';
 import { registerSasl } from './sasl.ts';
+import { registerShareFetch } from './share/fetch.ts';
+import { registerShareGroups } from './share/groups.ts';
+import { registerShareOffsets } from './share/offsets.ts';
 import { registerTransactionAdmin } from './transaction-admin.ts';
 import { registerTransactions } from './transactions.ts';
 
@@ -39,6 +42,9 @@ const families: readonly ((router: KafkaRouter, api: BrokerApi) => void)[] = [
   registerGroupMembership,
   registerGroupOffsets,
   registerGroupAdmin,
+  registerShareGroups,
+  registerShareFetch,
+  registerShareOffsets,
   registerTransactions,
   registerTransactionAdmin,
 ];

@@ -8,6 +8,7 @@ import { errorTable } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
+import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import { describeSettingType, type SettingDefinition } from '../../../proto/model/setting.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { advertisedRoutes } from '../../listeners/kafka/routes.ts';
@@ -83,6 +84,12 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     "These are accepted so that Kafka's tools can send them. Most accept only Kafka's default, and refuse any other value.",
     '',
     ...table(kafkaTopicSettings),
+    '',
+    '## Queue',
+    '',
+    "Kafka's tools see these as the configs of the group that has the queue's name.",
+    '',
+    ...table(queueSettings),
     '',
     '## Dynamic broker settings',
     '',

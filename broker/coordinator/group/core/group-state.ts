@@ -42,6 +42,8 @@ export interface GroupState {
   /** Set if the latest members used the classic protocol. */
   classic: ClassicHead | undefined;
   readonly classicMembers: Map<string, ClassicMember>;
+  /** The workers of the queue of this name. Empty while there are other members. */
+  readonly shareMembers: Map<string, ShareMember>;
   readonly offsets: Map<PartitionKey, OffsetRecord>;
   readonly pendingOffsets: Map<ProducerId, PendingOffsets>;
 }
@@ -105,6 +107,13 @@ export interface ClassicMember extends Pick<Member, 'member' | 'instance' | 'ses
   readonly assignment: Buffer;
 }
 
+/** A worker of a queue. Its assignment is not stored, because it is not exclusive. */
+export interface ShareMember
+  extends Pick<ClassicMember, 'member' | 'clientId' | 'remoteHost' | 'sessionTimeoutMs'> {
+  /** Distinct names, in sorted order. */
+  readonly topics: readonly string[];
+}
+
 export interface Subscription {
   readonly topics: readonly string[];
   /** A regular expression for topic names. Empty if there is none. */
@@ -148,6 +157,7 @@ export type GroupRecord =
   | { readonly kind: 'head-removed'; readonly group: string }
   | { readonly kind: 'member'; readonly group: string; readonly member: Member }
   | { readonly kind: 'classic-member'; readonly group: string; readonly member: ClassicMember }
+  | { readonly kind: 'share-member'; readonly group: string; readonly member: ShareMember }
   | { readonly kind: 'member-removed'; readonly group: string; readonly member: string }
   | {
       readonly kind: 'offset';
@@ -204,9 +214,13 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
     case 'classic-member':
       group.classicMembers.set(record.member.member, record.member);
       return;
+    case 'share-member':
+      group.shareMembers.set(record.member.member, record.member);
+      return;
     case 'member-removed':
       group.members.delete(record.member);
       group.classicMembers.delete(record.member);
+      group.shareMembers.delete(record.member);
       break;
     case 'offset':
       group.offsets.set(record.partition, record.offset);
@@ -248,6 +262,7 @@ export function emptyGroup(group: string): GroupState {
     members: new Map(),
     classic: undefined,
     classicMembers: new Map(),
+    shareMembers: new Map(),
     offsets: new Map(),
     pendingOffsets: new Map(),
   };
@@ -255,7 +270,7 @@ export function emptyGroup(group: string): GroupState {
 
 /** Counts the members of every protocol. */
 export function memberCount(group: GroupState): number {
-  return group.members.size + group.classicMembers.size;
+  return group.members.size + group.classicMembers.size + group.shareMembers.size;
 }
 
 export function findStaticMember<Found extends Pick<Member, 'instance'>>(
@@ -268,9 +283,10 @@ export function findStaticMember<Found extends Pick<Member, 'instance'>>(
 }
 
 /** The protocol of the current or latest members. An empty group accepts any. */
-export type GroupType = 'consumer' | 'classic';
+export type GroupType = 'consumer' | 'classic' | 'share';
 
 export function groupType(group: GroupState): GroupType {
+  if (group.shareMembers.size > 0) return 'share';
   return group.classic === undefined ? 'consumer' : 'classic';
 }
 

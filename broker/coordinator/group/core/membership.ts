@@ -252,10 +252,8 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
   // Kafka's clients stay in the group while they subscribe to nothing.
   if (subscription.topics.length === 0 && subscription.pattern === '' && !request.polling)
     return 'a member must subscribe to at least one topic or to a pattern';
-  if (subscription.topics.length > maxSubscribedTopics)
-    return `the subscription lists ${subscription.topics.length} topics; expected at most ${maxSubscribedTopics}`;
-  if (subscription.topics.some((topic) => topic.length > limits.maxTopicNameBytes))
-    return `the subscription has a topic name longer than ${limits.maxTopicNameBytes} bytes`;
+  const problem = validateTopicNames(subscription.topics);
+  if (problem !== undefined) return problem;
   if (assignor !== '' && !isAssignor(assignor))
     return `unknown assignor ${JSON.stringify(assignor)}; expected uniform or range`;
   if (sessionTimeoutMs < sessionTimeoutRangeMs.min || sessionTimeoutMs > sessionTimeoutRangeMs.max)
@@ -273,6 +271,15 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
     return `the group has reached the limit of ${maxMembers} members`;
   if (groupNameBytes(group, request) > maxNameBytes)
     return `the group's member IDs and subscribed topic names exceed ${maxNameBytes} bytes in total`;
+  return undefined;
+}
+
+/** Returns the problem with a subscription's topic names, if there is one. */
+export function validateTopicNames(topics: readonly string[]): string | undefined {
+  if (topics.length > maxSubscribedTopics)
+    return `the subscription lists ${topics.length} topics; expected at most ${maxSubscribedTopics}`;
+  if (topics.some((topic) => topic.length > limits.maxTopicNameBytes))
+    return `the subscription has a topic name longer than ${limits.maxTopicNameBytes} bytes`;
   return undefined;
 }
 

@@ -10,7 +10,7 @@
  * Kafka's members have no stream. Only their requests count, whatever happens to their connections.
  */
 import { limits } from '../../../../proto/model/limits.ts';
-import type { GroupState, Member } from './group-state.ts';
+import { type GroupState, groupType } from './group-state.ts';
 
 export interface Session {
   /** When the last message arrived, or when this coordinator loaded the member. */
@@ -30,14 +30,14 @@ const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
 
 /** When the session expires unless another message arrives. */
 export function sessionEndsAt(
-  member: Pick<Member, 'instance' | 'sessionTimeoutMs'>,
+  member: { readonly instance?: string; readonly sessionTimeoutMs: number },
   session: Session,
 ): number {
   const end = Math.min(
     session.lastSeenMs + member.sessionTimeoutMs,
     session.releaseByMs ?? Number.POSITIVE_INFINITY,
   );
-  if (session.disconnectedMs === undefined || member.instance !== '') return end;
+  if (session.disconnectedMs === undefined || member.instance) return end;
   if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
   return Math.min(end, session.disconnectedMs + reconnectGraceMs);
 }
@@ -48,7 +48,12 @@ export function expiredMembers(
   nowMs: number,
 ): string[] {
   const expired: string[] = [];
-  for (const member of (group.classic ? group.classicMembers : group.members).values()) {
+  const byType = {
+    consumer: group.members,
+    classic: group.classicMembers,
+    share: group.shareMembers,
+  };
+  for (const member of byType[groupType(group)].values()) {
     const session = sessions.get(member.member);
     if (session !== undefined && sessionEndsAt(member, session) <= nowMs)
       expired.push(member.member);

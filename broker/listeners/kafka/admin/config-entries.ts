@@ -8,6 +8,7 @@ import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { brokerSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { queueSettings } from '../../../../proto/model/queue-settings.ts';
 import {
   listItems,
   type SettingDefinition,
@@ -20,7 +21,7 @@ export type ConfigEntry = ElementOf<
   ElementOf<ResponseOf<typeof describeConfigsApi>['results']>['configs']
 > & { readonly name: string };
 
-const sources = { topic: 1, broker: 2, allBrokers: 3, startup: 4, default: 5 } as const;
+const sources = { topic: 1, broker: 2, allBrokers: 3, startup: 4, default: 5, group: 8 } as const;
 const configTypes = { boolean: 1, string: 2, int: 3, long: 5, list: 7 } as const;
 
 interface Synonym {
@@ -79,6 +80,24 @@ function topicEntry(setting: SettingDefinition, value: string | undefined): Conf
   return entry(setting, [
     { name, value, source: sources.topic },
     { name: brokerNames.get(name) ?? name, value: setting.default, source: sources.default },
+  ]);
+}
+
+const defaultGroupEntries = new Map(
+  queueSettings.map((setting) => [setting, groupEntry(setting, undefined)]),
+);
+
+export function groupConfigEntries(config: ReadonlyMap<string, string>): ConfigEntry[] {
+  return Array.from(defaultGroupEntries, ([setting, defaultEntry]) =>
+    config.has(setting.name) ? groupEntry(setting, config.get(setting.name)) : defaultEntry,
+  );
+}
+
+function groupEntry(setting: SettingDefinition, value: string | undefined): ConfigEntry {
+  const { name } = setting;
+  return entry(setting, [
+    { name, value, source: sources.group },
+    { name, value: setting.default, source: sources.default },
   ]);
 }
 

@@ -6,7 +6,7 @@ import {
   incrementalAlterConfigsApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import type { HighwaterError } from '../../../../proto/model/errors.ts';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { SettingChanges } from '../../../api/controller-gateway.ts';
@@ -18,6 +18,7 @@ import {
   brokerConfigEntries,
   type ConfigEntry,
   decodeSettings,
+  groupConfigEntries,
   sharedConfigEntries,
   topicConfigEntries,
 } from './config-entries.ts';
@@ -67,9 +68,25 @@ const brokers: Configurable = {
   toError: clusterError,
 };
 
+/** A group's settings are those of the queue of its name. As in Kafka, they can be set before it exists. */
+const groups: Configurable = {
+  describe: async ({ queues }, context, name) =>
+    groupConfigEntries(await queues.config(context, name)),
+  alter: ({ queues }, context, name, { lists, ...changes }) => {
+    if (lists !== undefined)
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        'cannot append to or subtract from a group setting; set its whole value',
+      );
+    return queues.alter(context, { ...changes, requestId: '', name, createIfMissing: true });
+  },
+  toError: clusterError,
+};
+
 const resourceTypes = new Map([
   [2, topics],
   [4, brokers],
+  [32, groups],
 ]);
 
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;

@@ -76,6 +76,7 @@ describe('a Kafka connection', () => {
     expect(finalizedFeatures).toMatchObject([
       { name: 'highwater.version', maxVersionLevel: 2 },
       { name: 'transaction.version', maxVersionLevel: 2 },
+      { name: 'share.version', maxVersionLevel: 1 },
     ]);
   });
 

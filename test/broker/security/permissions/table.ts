@@ -14,6 +14,7 @@ import { groupService } from '../../../../proto/generated/highwater/v1/group.ts'
 import { lockService } from '../../../../proto/generated/highwater/v1/lock.ts';
 import { metadataService } from '../../../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
+import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
 import { transactionService } from '../../../../proto/generated/highwater/v1/transaction.ts';
 import {
   alterConfigsApi,
@@ -69,6 +70,15 @@ import {
   describeUserScramCredentialsApi,
 } from '../../../../proto/kafka/messages/security.ts';
 import {
+  alterShareGroupOffsetsApi,
+  deleteShareGroupOffsetsApi,
+  describeShareGroupOffsetsApi,
+  shareAcknowledgeApi,
+  shareFetchApi,
+  shareGroupDescribeApi,
+  shareGroupHeartbeatApi,
+} from '../../../../proto/kafka/messages/share-groups.ts';
+import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
   describeProducersApi,
@@ -109,6 +119,8 @@ const claim = { name: 'leader', claimId: 'c', token: 1n };
 const guard = { name: 'absent', token: 1n };
 const worker = { queue: 'absent', memberId: 'm' };
 const absentNode = { nodeId: nodeId(9) };
+const queueTopics = new Map([['queue.topics', 'orders']]);
+const deadLetterTopic = new Map([['errors.deadletterqueue.topic.name', 'absent']]);
 
 function recordBatch(isTransactional: boolean): Buffer {
   const builder = new BatchBuilder({ maxBytes: 1_024 });
@@ -218,6 +230,48 @@ const grpcRows = [
   grpc(groupService.describeGroup, { group: 'shared' }, 'describe group shared'),
   grpc(groupService.deleteGroup, { group: 'absent' }, 'delete group absent'),
 
+  // The first row creates the queue that later ones use.
+  grpc(
+    queueService.createQueue,
+    { name: 'chores', config: queueTopics },
+    'alter-configs group chores',
+    'read topic orders',
+  ),
+  grpc(
+    queueService.alterQueue,
+    { name: 'chores', set: deadLetterTopic },
+    'alter-configs group chores',
+    'read topic orders',
+    'write topic absent',
+  ),
+  listing('chores', grpc(queueService.listQueues, {}, 'describe group chores')),
+  listing(
+    'orders',
+    grpc(queueService.listQueues, {}, 'describe group chores', 'describe-configs group chores'),
+  ),
+  listing(
+    'orders',
+    grpc(
+      queueService.describeQueue,
+      { name: 'chores' },
+      'describe group chores',
+      'describe topic orders',
+    ),
+  ),
+  grpc(
+    queueService.resetQueue,
+    { name: 'chores', offsets: [read] },
+    'read group chores',
+    'read topic orders',
+  ),
+  grpc(queueService.deleteQueue, { name: 'absent' }, 'delete group absent'),
+  grpc(
+    queueService.queueHeartbeat,
+    { queue: 'chores', memberId: 'm' },
+    'read group chores',
+    'read topic orders',
+  ),
+
   grpc(
     transactionService.findTransactionCoordinator,
     transaction,
@@ -318,6 +372,8 @@ const topics = [
 const absentTopics = [{ name: 'absent', partitions: [{ partitionIndex: 0 }] }];
 const topicConfigs = { resources: [{ resourceType: 2, resourceName: 'absent' }] };
 const brokerConfigs = { resources: [{ resourceType: 4, resourceName: '1' }] };
+const groupConfigs = { resources: [{ resourceType: 32, resourceName: 'idle' }] };
+const shareOffsets = { groupId: 'idle', topics: [{ topicName: 'orders', partitions: [{}] }] };
 const member = { groupId: 'absent', memberId: 'm' };
 const poll = { memberId: 'm', rebalanceTimeoutMs: 10_000, topicPartitions: [] };
 const anyAcl = { resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 };
@@ -390,6 +446,38 @@ const kafkaRows = [
   kafka(describeGroupsApi, 5, { groups: ['shared'] }, 'describe group shared'),
   kafka(consumerGroupDescribeApi, 1, { groupIds: ['shared'] }, 'describe group shared'),
   kafka(deleteGroupsApi, 2, { groupsNames: ['absent'] }, 'delete group absent'),
+
+  kafka(incrementalAlterConfigsApi, 1, groupConfigs, 'alter-configs group idle'),
+  kafka(describeConfigsApi, 4, groupConfigs, 'describe-configs group idle'),
+  kafka(
+    shareGroupHeartbeatApi,
+    1,
+    { groupId: 'chores', memberId: 'k', subscribedTopicNames: ['orders'] },
+    'read group chores',
+    'describe topic orders',
+  ),
+  listing('chores', kafka(listGroupsApi, 5, {}, 'describe group chores')),
+  listing(
+    'orders',
+    kafka(
+      shareGroupDescribeApi,
+      1,
+      { groupIds: ['chores'] },
+      'describe group chores',
+      'describe topic orders',
+    ),
+  ),
+  kafka(shareFetchApi, 2, member, 'read group absent'),
+  kafka(shareAcknowledgeApi, 2, member, 'read group absent'),
+  kafka(
+    describeShareGroupOffsetsApi,
+    1,
+    { groups: [{ groupId: 'chores', topics: [{ topicName: 'orders', partitions: [0] }] }] },
+    'describe group chores',
+    'describe topic orders',
+  ),
+  kafka(alterShareGroupOffsetsApi, 0, shareOffsets, 'read group idle', 'read topic orders'),
+  kafka(deleteShareGroupOffsetsApi, 0, shareOffsets, 'delete group idle', 'read topic orders'),
 
   kafka(
     findCoordinatorApi,

@@ -3,7 +3,6 @@
  * for partitions that they owned earlier, as a zombie would. The first member is static.
  */
 import {
-  type GroupType,
   type PartitionKey,
   partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
@@ -14,11 +13,11 @@ import { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
-import type { SimKafkaMember } from './kafka-members.ts';
 import {
   type Claim,
   memberTimeoutMs,
   SimClassicMember,
+  type SimKafkaMember,
   SimPollingMember,
 } from './kafka-members.ts';
 
@@ -28,7 +27,7 @@ const stepMs = 100;
 
 export class SimKafkaGroup {
   readonly #cluster: SimCluster;
-  readonly #type: GroupType;
+  readonly #type: keyof typeof memberClasses;
   readonly #groupId: string;
   readonly #checker: KafkaGroupChecker;
   readonly #members = new Map<number, SimKafkaMember>();
@@ -36,7 +35,7 @@ export class SimKafkaGroup {
   #isSettling = false;
   #isStopped = false;
 
-  constructor(cluster: SimCluster, type: GroupType) {
+  constructor(cluster: SimCluster, type: keyof typeof memberClasses) {
     this.#cluster = cluster;
     this.#type = type;
     this.#groupId = `kafka-${type}`;

@@ -9,7 +9,7 @@ import { Position } from '../../../highwater/v1/common.ts';
 export interface GroupRecord {
   /** Format version. Readers skip records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | undefined;
+  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
 }
 
 export const GroupRecord = {
@@ -20,6 +20,7 @@ export const GroupRecord = {
     if (message.body?.kind === 'offset') CommittedOffset.write(message.body.value, writer.uint32(34).fork()).ldelim();
     if (message.body?.kind === 'pendingOffset') PendingOffset.write(message.body.value, writer.uint32(42).fork()).ldelim();
     if (message.body?.kind === 'classicMember') ClassicMemberState.write(message.body.value, writer.uint32(82).fork()).ldelim();
+    if (message.body?.kind === 'shareMember') ShareMemberState.write(message.body.value, writer.uint32(162).fork()).ldelim();
     return writer;
   },
   encode(message: GroupRecord): readonly Uint8Array[] {
@@ -37,6 +38,7 @@ export const GroupRecord = {
         case 34: body_ = { kind: 'offset', value: CommittedOffset.read(reader, beginNested(reader)) }; break;
         case 42: body_ = { kind: 'pendingOffset', value: PendingOffset.read(reader, beginNested(reader)) }; break;
         case 82: body_ = { kind: 'classicMember', value: ClassicMemberState.read(reader, beginNested(reader)) }; break;
+        case 162: body_ = { kind: 'shareMember', value: ShareMemberState.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -211,6 +213,48 @@ export const ClassicProtocol = {
   },
   decode(bytes: Uint8Array): ClassicProtocol {
     return decodeMessage('ClassicProtocol', bytes, (reader) => ClassicProtocol.read(reader, reader.len));
+  },
+};
+
+/** A worker of a queue. Since feature level 2. */
+export interface ShareMemberState {
+  readonly clientId: string;
+  readonly remoteHost: string;
+  readonly sessionTimeoutMs: number;
+  readonly topics: readonly string[];
+}
+
+export const ShareMemberState = {
+  write(message: ShareMemberState, writer: Writer): Writer {
+    if (message.clientId.length > 0) writer.uint32(10).string(message.clientId);
+    if (message.remoteHost.length > 0) writer.uint32(18).string(message.remoteHost);
+    if (message.sessionTimeoutMs !== 0) writer.uint32(24).uint32(message.sessionTimeoutMs);
+    for (const item of message.topics) writer.uint32(34).string(item);
+    return writer;
+  },
+  encode(message: ShareMemberState): readonly Uint8Array[] {
+    return [ShareMemberState.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ShareMemberState {
+    let clientId_: string = '';
+    let remoteHost_: string = '';
+    let sessionTimeoutMs_: number = 0;
+    const topics_: string[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: clientId_ = countValue(reader.string()); break;
+        case 18: remoteHost_ = countValue(reader.string()); break;
+        case 24: sessionTimeoutMs_ = reader.uint32(); break;
+        case 34: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { clientId: clientId_, remoteHost: remoteHost_, sessionTimeoutMs: sessionTimeoutMs_, topics: topics_ };
+  },
+  decode(bytes: Uint8Array): ShareMemberState {
+    return decodeMessage('ShareMemberState', bytes, (reader) => ShareMemberState.read(reader, reader.len));
   },
 };
 

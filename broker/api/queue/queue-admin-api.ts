@@ -1,0 +1,324 @@
+import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { Offset, Revision } from '../../../proto/model/offset.ts';
+import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { type PartitionId, partitionKey } from '../../coordinator/group/core/group-state.ts';
+import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
+import type { AdminChange } from '../controller-gateway.ts';
+import { groupPage } from '../group/group-api.ts';
+import { type GroupSummary, summarizeGroup } from '../group/group-description.ts';
+import { quoteName } from '../hosted-partitions.ts';
+import { waitForLatestMetadata } from '../metadata-source.ts';
+import { createFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
+import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
+import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
+import { type QueuePartitionStats, QueueProgress } from './queue-progress.ts';
+
+export interface QueueAdminApiOptions extends QueueMembershipApiOptions {
+  readonly progress: QueueProgress;
+}
+
+/** `config` is empty for a client that may not describe it. */
+type QueueListing = Pick<QueueImage, 'name' | 'config'>;
+
+export interface PartitionProgress extends QueuePartitionStats {
+  readonly topic: string;
+  /** The age of the first unfinished record, if there is one. */
+  readonly oldestAgeMs: number | undefined;
+}
+
+export interface QueueDetails extends QueueListing {
+  readonly members: readonly AssignedShareMember[];
+  readonly partitions: readonly PartitionProgress[];
+}
+
+export interface StartOffset {
+  readonly topic: string;
+  readonly partition: PartitionNumber;
+  readonly offset: Offset;
+}
+
+export interface QueueReset {
+  readonly name: string;
+  readonly offsets: readonly StartOffset[];
+  readonly createIfMissing?: boolean;
+}
+
+/** With the largest possible settings, a page still fits in a 4 MiB message. */
+const queuesPerPage = 500;
+const concurrentResets = 32;
+
+/**
+ * Administers queues. Any broker can create, alter and list them, because their settings are cluster
+ * metadata. Operations that depend on a queue's workers go to its group coordinator.
+ */
+export class QueueAdminApi {
+  readonly #options: QueueAdminApiOptions;
+
+  constructor(options: QueueAdminApiOptions) {
+    this.#options = options;
+  }
+
+  async create(
+    context: RequestContext,
+    request: AdminChange<'createQueue'>,
+  ): Promise<{ revision: Revision }> {
+    await this.#authorizeSettings(context, request.name, request.config);
+    const result = await changeQueue(this.#options, context, 'createQueue', request);
+    if (!request.validateOnly) await this.#initialize(request.name);
+    return result;
+  }
+
+  async alter(
+    context: RequestContext,
+    request: AdminChange<'alterQueue'>,
+  ): Promise<{ revision: Revision }> {
+    await this.#authorizeSettings(context, request.name, request.set);
+    const result = await changeQueue(this.#options, context, 'alterQueue', request);
+    if (!request.validateOnly && request.set.has('queue.topics'))
+      await this.#initialize(request.name);
+    return result;
+  }
+
+  /** The queue's progress is tied to its ID, and is discarded in the background. */
+  async delete(
+    context: RequestContext,
+    request: AdminChange<'deleteQueue'>,
+  ): Promise<{ revision: Revision }> {
+    authorizeQueue(this.#options, context, 'delete', request.name);
+    await this.#checkNoWorkers(request.name, 'delete');
+    return changeQueue(this.#options, context, 'deleteQueue', request);
+  }
+
+  /** Whether this broker knows the queue. The caller must have authorized the client. */
+  has(name: string): boolean {
+    return this.#options.metadata.image.queues.has(name);
+  }
+
+  /** Returns the explicit settings. A queue that does not exist has none. */
+  async config(context: RequestContext, name: string): Promise<QueueImage['config']> {
+    authorizeQueue(this.#options, context, 'describe-configs', name);
+    await waitForLatestMetadata(this.#options, context);
+    return this.#options.metadata.image.queues.get(name)?.config ?? new Map();
+  }
+
+  /** Returns one page of the cluster's queues, in name order. */
+  async list(
+    context: RequestContext,
+    after: string,
+  ): Promise<{ queues: QueueListing[]; hasMore: boolean }> {
+    await waitForLatestMetadata(this.#options, context);
+    const all = this.#visibleQueues(context).map((queue) => ({ group: queue.name, queue }));
+    const { groups, hasMore } = groupPage(all, { after, maxGroups: queuesPerPage });
+    return { queues: groups.map(({ queue }) => this.#listing(context, queue)), hasMore };
+  }
+
+  /** Lists the queues that this broker coordinates, except where a consumer group has the name. */
+  async listAsGroups(context: RequestContext): Promise<GroupSummary[]> {
+    const { coordinator, metadata } = this.#options;
+    const queues = this.#visibleQueues(context);
+    if (queues.length === 0) return [];
+    // A queue can be created before the first group, when there are no coordinators yet.
+    if (topicNamed(metadata.image, groupsTopic) === undefined) await coordinator.findAll();
+    const elsewhere = new Set(coordinator.ledElsewhere());
+    const summaries = await Promise.all(
+      coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
+    );
+    const groups = new Map(summaries.flat().map((summary) => [summary.group, summary]));
+    return queues.flatMap(({ name: group }) => {
+      const { type = 'share', state = 'empty', members = 0 } = groups.get(group) ?? {};
+      if (type !== 'share' || elsewhere.has(shardOfKey(group, coordinator.partitionCount)))
+        return [];
+      return { group, type, protocolType: type, state, members, classicPhase: undefined };
+    });
+  }
+
+  async describe(context: RequestContext, name: string): Promise<QueueDetails> {
+    const members = await this.members(context, name);
+    let partitions = await this.partitions(context, name);
+    // Partitions may have been added while no worker was running. A failure only leaves them out.
+    const started = new Set(
+      partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)),
+    );
+    const added = this.#partitionsOf(name).filter(
+      ({ topicId, partition }) => !started.has(partitionKey(topicId, partition)),
+    );
+    if (added.length > 0) {
+      await this.#options.progress.initialize(name, added).catch(() => undefined);
+      partitions = await this.partitions(context, name);
+    }
+    return {
+      ...this.#listing(context, await findQueue(this.#options, context, name)),
+      members,
+      partitions,
+    };
+  }
+
+  /** Returns the queue's workers, without the topics that the client may not describe. */
+  async members(context: RequestContext, name: string): Promise<AssignedShareMember[]> {
+    const { admission, coordinator } = this.#options;
+    authorizeQueue(this.#options, context, 'describe', name);
+    await findQueue(this.#options, context, name);
+    const members = await coordinator.shardFor(name).share.members(name);
+    return members.map((member) => ({
+      ...member,
+      topics: member.topics.filter((topic) => admission.maySeeTopic(context, topic)),
+      assigned: member.assigned.filter(({ topic }) => admission.maySeeTopic(context, topic)),
+    }));
+  }
+
+  /** Returns the partitions in which the queue has started, by topic name and number. */
+  async partitions(context: RequestContext, name: string): Promise<PartitionProgress[]> {
+    const { admission, clock, metadata, progress } = this.#options;
+    authorizeQueue(this.#options, context, 'describe', name);
+    await findQueue(this.#options, context, name);
+    const visible = (await progress.describe(name)).flatMap((stats) => {
+      const topic = metadata.image.topics.get(stats.topicId)?.name;
+      if (topic === undefined || !admission.maySeeTopic(context, topic)) return [];
+      const { oldestTimestampMs } = stats;
+      const oldestAgeMs =
+        oldestTimestampMs === undefined
+          ? undefined
+          : Math.max(0, Math.floor(clock.wall() - oldestTimestampMs));
+      return { ...stats, topic, oldestAgeMs };
+    });
+    return visible.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
+  }
+
+  /** Restarts partitions at the given offsets. Nothing changes if any fails `checkStart`. */
+  async reset(context: RequestContext, request: QueueReset): Promise<void> {
+    const { admission, progress } = this.#options;
+    const { name, offsets, createIfMissing } = request;
+    authorizeQueue(this.#options, context, 'read', name);
+    const starts = offsets.map((start) => {
+      const partition = this.checkStart(context, start);
+      if ('code' in partition) throw failureToError(partition);
+      return { partition, offset: start.offset };
+    });
+    await this.#checkNoWorkers(name, 'reset');
+    await (createIfMissing ? ensureQueue : findQueue)(this.#options, context, name);
+    await admission.audited(context, 'resetQueue', request, () =>
+      forEachConcurrent(starts, concurrentResets, async ({ partition, offset }) => {
+        // A client that has given up may have started workers since.
+        context.signal.throwIfAborted();
+        await progress.reset(name, partition, offset);
+      }),
+    );
+  }
+
+  /** Returns the partition, or the reason why the client cannot restart it there. */
+  checkStart(
+    context: RequestContext,
+    { topic: name, partition, offset }: StartOffset,
+  ): PartitionId | Failure {
+    const topic = this.#readableTopic(context, name);
+    if ('code' in topic) return topic;
+    if (!topic.partitions.has(partition))
+      return createFailure('UNKNOWN_PARTITION', {
+        message: `topic "${name}" has no partition ${partition}`,
+      });
+    if (!Number.isSafeInteger(offset) || offset < 0)
+      return createFailure('INVALID_REQUEST', {
+        message: `invalid start offset ${offset}; expected 0 to 2^53 - 1`,
+      });
+    return { topicId: topic.topicId, partition };
+  }
+
+  /** Forgets the queue's progress in some topics. Returns each topic's ID, or its failure. */
+  async deleteOffsets(
+    context: RequestContext,
+    name: string,
+    topics: readonly string[],
+  ): Promise<Map<string, { topicId: TopicId } | Failure>> {
+    const { admission, progress } = this.#options;
+    authorizeQueue(this.#options, context, 'delete', name);
+    await findQueue(this.#options, context, name);
+    await this.#checkNoWorkers(name, 'delete the offsets of');
+    const results = new Map(topics.map((topic) => [topic, this.#readableTopic(context, topic)]));
+    for (const topic of results.values()) {
+      if ('code' in topic) continue;
+      context.signal.throwIfAborted();
+      await admission.audited(context, 'deleteQueueOffsets', { name, topic: topic.name }, () =>
+        progress.delete(name, topic.topicId),
+      );
+    }
+    return results;
+  }
+
+  /**
+   * The broker copies dead records from a queue's topics to its dead-letter topic. A client that
+   * names either must therefore be allowed to make that copy itself.
+   */
+  async #authorizeSettings(
+    context: RequestContext,
+    queue: string,
+    set: QueueImage['config'],
+  ): Promise<void> {
+    const { admission, metadata } = this.#options;
+    authorizeQueue(this.#options, context, 'alter-configs', queue);
+    const named = readQueueSettings(set);
+    if (named.topics.length === 0 && named.deadLetter === undefined) return;
+    await waitForLatestMetadata(this.#options, context);
+    const { topics, deadLetter } = readQueueSettings(
+      new Map([...(metadata.image.queues.get(queue)?.config ?? []), ...set]),
+    );
+    for (const name of topics) admission.authorize(context, 'read', { kind: 'topic', name });
+    if (deadLetter !== undefined)
+      admission.authorize(context, 'write', { kind: 'topic', name: deadLetter });
+  }
+
+  /** Fixes where the queue starts, so that it misses no record written before its first worker runs. */
+  #initialize(name: string): Promise<void> {
+    return this.#options.progress.initialize(name, this.#partitionsOf(name));
+  }
+
+  #partitionsOf(name: string): PartitionId[] {
+    const { image } = this.#options.metadata;
+    return (image.queues.get(name)?.settings.topics ?? [])
+      .flatMap((topic) => topicNamed(image, topic) ?? [])
+      .flatMap((topic) =>
+        topic.partitions.values().map(({ partition }) => ({ topicId: topic.topicId, partition })),
+      );
+  }
+
+  async #checkNoWorkers(name: string, action: string): Promise<void> {
+    const workers = await this.#options.coordinator
+      .shardFor(name)
+      .read(name, (state) => state?.shareMembers.size ?? 0);
+    if (workers > 0)
+      throw new HighwaterError(
+        'GROUP_NOT_EMPTY',
+        `cannot ${action} queue "${name}" while it has workers (${workers}); stop them first`,
+      );
+  }
+
+  #readableTopic(context: RequestContext, name: string): TopicImage | Failure {
+    const denial = this.#options.admission.denial(context, 'read', { kind: 'topic', name });
+    if (denial !== undefined) return denial;
+    const topic = topicNamed(this.#options.metadata.image, name);
+    if (topic === undefined)
+      return createFailure('UNKNOWN_TOPIC', { message: `topic ${quoteName(name)} does not exist` });
+    return topic.isInternal
+      ? createFailure('INVALID_TOPIC', { message: `topic "${name}" is internal` })
+      : topic;
+  }
+
+  #visibleQueues(context: RequestContext): QueueImage[] {
+    const { admission, metadata } = this.#options;
+    return metadata.image.queues
+      .values()
+      .filter(({ name }) => admission.allows(context, 'describe', { kind: 'group', name }));
+  }
+
+  #listing(context: RequestContext, { name, config }: QueueImage): QueueListing {
+    const isAllowed = this.#options.admission.allows(context, 'describe-configs', {
+      kind: 'group',
+      name,
+    });
+    return { name, config: isAllowed ? config : new Map() };
+  }
+}

@@ -1,0 +1,140 @@
+import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
+import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { GroupRecord, GroupState, ShareMember } from './core/group-state.ts';
+import { toError } from './core/membership.ts';
+import {
+  decideShareHeartbeat,
+  rankSubscribers,
+  type ShareHeartbeat,
+  type SubscriberRanks,
+  sharedPartitions,
+} from './core/share.ts';
+import type { GroupHost } from './group-host.ts';
+import { MemberSessions } from './member-sessions.ts';
+
+/** A share group's member with its partitions. */
+export interface AssignedShareMember extends ShareMember {
+  readonly assigned: readonly {
+    readonly topicId: TopicId;
+    readonly topic: string;
+    readonly partitions: readonly PartitionNumber[];
+  }[];
+}
+
+/**
+ * Drives the share groups of one shard. A share group is in the log only while it has members. Its
+ * settings are cluster metadata, and its progress is in `__queues`.
+ */
+export class ShareGroups {
+  readonly #host: GroupHost;
+  readonly #image: () => MetadataImage;
+  readonly #sessions = new MemberSessions();
+  /** Cached until the group changes, so that a heartbeat does not visit every member. */
+  readonly #ranks = new Map<string, SubscriberRanks>();
+
+  constructor(host: GroupHost, image: () => MetadataImage) {
+    this.#host = host;
+    this.#image = image;
+  }
+
+  /** Joins, resubscribes or extends the member's session, and resolves to its assignment. */
+  async heartbeat(
+    group: string,
+    heartbeat: ShareHeartbeat,
+  ): Promise<AssignedShareMember['assigned']> {
+    const host = this.#host;
+    const { member } = heartbeat;
+    const state = host.open(group);
+    this.#sessions.touch(group, member, host.clock.now());
+    const decision = decideShareHeartbeat(state, heartbeat);
+    if (decision.kind === 'rejected') {
+      await host.committed();
+      throw toError(decision);
+    }
+    if (decision.records.length > 0) {
+      host.checkGroupLimit(group);
+      host.writer.checkWritable();
+      if (!state.shareMembers.has(member)) host.log('member-joined', state, [member]);
+      this.#sessions.expect(group, member, host.clock.now());
+      this.#write(group, decision.records);
+    }
+    const assigned = this.#assignment(host.groups.get(group) ?? state, member);
+    await host.committed();
+    return assigned;
+  }
+
+  /** Succeeds for an unknown member too, so that it can be retried. */
+  async leave(group: string, member: string): Promise<void> {
+    const state = this.#host.open(group);
+    if (state.shareMembers.has(member)) {
+      this.#host.writer.checkWritable();
+      this.#remove(state, [member], 'member-left');
+    }
+    await this.#host.committed();
+  }
+
+  async members(group: string): Promise<AssignedShareMember[]> {
+    const state = this.#host.open(group);
+    const members = Array.from(state.shareMembers.values(), (member) => ({
+      ...member,
+      assigned: this.#assignment(state, member.member),
+    }));
+    await this.#host.committed();
+    return members;
+  }
+
+  /** Expires sessions. */
+  tick(): void {
+    const { groups, clock, writer } = this.#host;
+    for (const [group, members] of this.#sessions.expired(groups, clock.now())) {
+      const state = groups.get(group);
+      if (state !== undefined && writer.isWritable) this.#remove(state, members, 'member-expired');
+    }
+  }
+
+  /** Restarts every session with its full timeout. */
+  onLoaded(): void {
+    for (const { group, shareMembers } of this.#host.groups.values())
+      for (const member of shareMembers.keys())
+        this.#sessions.expect(group, member, this.#host.clock.now());
+  }
+
+  #assignment(
+    { group, shareMembers }: GroupState,
+    member: string,
+  ): AssignedShareMember['assigned'] {
+    const ranks = this.#ranks.get(group) ?? rankSubscribers(shareMembers.values());
+    this.#ranks.set(group, ranks);
+    return (shareMembers.get(member)?.topics ?? []).flatMap((name) => {
+      const topic = topicNamed(this.#image(), name);
+      const subscribers = ranks.get(name);
+      if (topic === undefined || topic.isInternal || subscribers === undefined) return [];
+      const partitions = sharedPartitions(
+        subscribers.get(member) ?? 0,
+        subscribers.size,
+        topic.partitions.size,
+      );
+      return { topicId: topic.topicId, topic: name, partitions };
+    });
+  }
+
+  #remove(
+    state: GroupState,
+    members: readonly string[],
+    event: 'member-left' | 'member-expired',
+  ): void {
+    const { group } = state;
+    this.#host.log(event, state, members);
+    for (const member of members) this.#sessions.remove(group, member);
+    this.#write(
+      group,
+      members.map((member) => ({ kind: 'member-removed', group, member })),
+    );
+  }
+
+  /** Responses wait for the commit themselves. */
+  #write(group: string, records: readonly GroupRecord[]): void {
+    this.#ranks.delete(group);
+    this.#host.write(records, () => undefined);
+  }
+}
