@@ -51,6 +51,7 @@ import type { AccessControl } from '../security/access-control.ts';
 import type { AuthenticationPolicy } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
+import { TieringManager } from '../tiering/tiering-manager.ts';
 import type { Machine } from './machine.ts';
 
 export interface BrokerRoleOptions {
@@ -85,6 +86,7 @@ export class BrokerRole {
   readonly #runtime: ReplicaRuntime;
   readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
+  readonly tiering: TieringManager;
   #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
   #transactions: TransactionCoordinator | undefined;
@@ -138,6 +140,16 @@ export class BrokerRole {
       topicName: (topicId) => this.image.topics.get(topicId)?.name,
       checkLease: () => membership.checkLease(),
       onFailure: (error) => options.onFailure(error),
+    });
+    this.tiering = new TieringManager({
+      nodeId,
+      clock,
+      logger,
+      store: machine.objectStore,
+      limits: machine.tieringLimits,
+      retentionCheckMs: options.logs.limits.retentionCheckMs,
+      image: () => this.image,
+      expiryTime: () => options.time.confirmed(),
     });
   }
 
@@ -218,6 +230,7 @@ export class BrokerRole {
       lostLeaders: this.#runtime.streams.lostLeaders,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
+      hasRemoteStorage: machine.objectStore !== undefined,
       settings: this.#options.settings,
     });
     this.#shareLeaders = api.shareLeaders;
@@ -319,6 +332,7 @@ export class BrokerRole {
     this.#locks?.close();
     this.#queues?.close();
     this.#replicaManager?.stop();
+    this.tiering.close();
     this.#runtime.close();
     this.metadata.close();
     this.#cluster.close();
@@ -335,6 +349,7 @@ export class BrokerRole {
       brokerEpoch,
       logs,
       node: this.#runtime,
+      tiers: this.tiering,
       logger: machine.logger,
       refreshBatchSize: machine.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,

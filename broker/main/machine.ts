@@ -26,6 +26,7 @@ import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
+import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
@@ -42,6 +43,7 @@ import {
   usesHttps,
 } from '../security/certificates.ts';
 import type { LogLimits } from '../storage/log-config.ts';
+import type { TieringLimits } from '../tiering/tiering-context.ts';
 import { shareOpenFiles } from './resource-limits.ts';
 
 export interface Machine {
@@ -62,6 +64,10 @@ export interface Machine {
   readonly bootId: string;
   /** Decompresses large batches. Without it, they are decompressed on the event loop. */
   readonly inspectionWorker?: InspectionWorker;
+  /** The bucket for tiered topics and backups. Absent without the `remote-storage` setting. */
+  readonly objectStore?: ObjectStore | undefined;
+  /** Overrides the limits of tiered storage, so that a simulation reaches them. */
+  readonly tieringLimits?: Partial<TieringLimits> | undefined;
   /** Absent if TLS is off. */
   readonly certificates?: NodeCertificates | undefined;
   /** Resolves a path from the config. */

@@ -11,6 +11,7 @@ import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
+import type { TieringCounts } from '../tiering/tiering-context.ts';
 import { TrafficStats } from './metrics/traffic.ts';
 import type { NodeReadiness } from './readiness.ts';
 
@@ -30,6 +31,7 @@ interface ObservedBroker {
   readonly image: MetadataImage;
   readonly isInTouch: boolean;
   readonly traffic: TrafficStats;
+  readonly tiering: { readonly counts: TieringCounts };
   /** Undefined until the broker has registered and caught up with the metadata. */
   readonly replicaManager: ReplicaManager | undefined;
   groups(): Iterable<GroupState>;
@@ -73,6 +75,8 @@ export interface NodeView {
   /** All zeros on a controller-only node. */
   readonly traffic: TrafficStats;
   readonly auditCounts: AuditLog['counts'];
+  /** Undefined on a controller-only node. */
+  readonly tieringCounts: TieringCounts | undefined;
   cluster(): ClusterStatus;
   /** Undefined until the node has caught up. Before that its metadata can be arbitrarily old. */
   image(): MetadataImage | undefined;
@@ -106,6 +110,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     clock,
     traffic: broker?.traffic ?? new TrafficStats(),
     auditCounts: node.audit?.counts ?? new Map(),
+    tieringCounts: broker?.tiering.counts,
     cluster() {
       const active = broker?.metadata.activeController ?? controller?.quorum.status.leader;
       return {

@@ -41,9 +41,11 @@ import {
   type ReadRequest,
   type ReadVerdict,
 } from './core/reading.ts';
+import { waitsToLead } from './core/roles.ts';
 import { isDegraded } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
 import { createPartition, step } from './core/state-machine.ts';
+import { decideRemoteRead, withUploaded } from './core/uploaded-log.ts';
 import { validateBatches } from './follower/batch-validation.ts';
 import {
   type FollowerLag,
@@ -163,7 +165,15 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   get logStartOffset(): Offset {
-    return this.state.log.start;
+    const { remote, startOffset } = this.log;
+    return remote !== undefined && remote.startOffset < startOffset
+      ? remote.startOffset
+      : startOffset;
+  }
+
+  /** A deletion reaches the log before the core, and a reset reaches the core first. */
+  get localStartOffset(): Offset {
+    return offset(Math.max(this.state.log.start, this.log.startOffset));
   }
 
   get logEndOffset(): Offset {
@@ -203,6 +213,11 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   get leadership(): Leadership | undefined {
     const { role } = this.state;
     return role.kind === 'leader' ? role : undefined;
+  }
+
+  /** The epoch that this replica leads, or is about to lead. */
+  get electedEpoch(): LeaderEpoch | undefined {
+    return this.isLeader || waitsToLead(this.state) ? this.leaderEpoch : undefined;
   }
 
   get isLeader(): boolean {
@@ -245,15 +260,23 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   decideRead(request: ReadRequest): ReadVerdict {
     this.#node.checkLease();
-    return decideRead(this.state, request);
+    const { state, log } = this;
+    if (log.remote === undefined || request.offset >= state.log.start)
+      return decideRead(state, request);
+    return decideRemoteRead(state, log.remote.uploaded, request);
   }
 
   epochAt(at: Offset): LeaderEpoch | undefined {
-    return epochAt(this.state.log.history, at);
+    const { start, history } = this.state.log;
+    const uploaded = at < start ? this.log.remote?.uploaded : undefined;
+    return epochAt(
+      uploaded !== undefined && at < uploaded.endOffset ? uploaded.epochs : history,
+      at,
+    );
   }
 
   endOfEpoch(epoch: LeaderEpoch): Position | undefined {
-    return endOfEpoch(this.state, epoch);
+    return endOfEpoch(withUploaded(this.state, this.log.remote?.uploaded), epoch);
   }
 
   hasValidLease(): boolean {

@@ -60,6 +60,7 @@ function sharedSettings(topic: TopicImage, state: PartitionState): PartitionSett
     semiSyncOnTimeout: settings.semiSyncOnTimeout,
     maxLagTimeMs: settings.maxLagTimeMs,
     isCompacted: settings.compacts,
+    isTiered: settings.isTiered,
   };
   lastSettings.set(settings, built);
   return built;
@@ -122,8 +123,9 @@ function makeLogConfig({ name, settings }: TopicImage): LogConfig {
     flush: settings.flush,
     segmentBytes: settings.segmentBytes,
     segmentMs: settings.segmentMs,
-    retentionMs: (settings.deletes ? settings.retentionMs : undefined) ?? -1,
-    retentionBytes: (settings.deletes ? settings.retentionBytes : undefined) ?? -1,
+    retentionMs: (settings.deletes ? settings.localRetentionMs : undefined) ?? -1,
+    retentionBytes: (settings.deletes ? settings.localRetentionBytes : undefined) ?? -1,
+    isTiered: settings.isTiered,
     producerExpiryMs: defaultLogConfig.producerExpiryMs,
     compaction: settings.compacts
       ? {

@@ -20,7 +20,10 @@ export interface Partition {
   readonly nodeId: NodeId;
   readonly log: ReadOnlyLog;
 
+  /** The earliest offset, including remote storage. It may be too low until `log.remote` is refreshed. */
   readonly logStartOffset: Offset;
+  /** The earliest offset on this broker's disk. */
+  readonly localStartOffset: Offset;
   /** The offset of the next record. Includes appends that have not been written yet. */
   readonly logEndOffset: Offset;
   /** Records below this offset are durable under the topic's flush policy. */
@@ -131,6 +134,8 @@ type ReadOnlyLog = Pick<
   | 'unstoredBytes'
   | 'read'
   | 'borrow'
+  | 'borrowLocal'
+  | 'remote'
   | 'isInMemory'
   | 'findTimestamp'
   | 'bytesBetween'

@@ -10,23 +10,14 @@ import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { TransactionMarker } from '../../proto/records/control-batch.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { EpochHistory } from '../storage/core/epoch-history.ts';
-import type { ProducerDescription } from '../storage/core/producer-state.ts';
-import type { AbortedRanges } from '../storage/core/transaction-index.ts';
-import { type OpenTransaction } from '../storage/core/transaction-index.ts';
+import type { ProducerDescription, ProducerSnapshot } from '../storage/core/producer-state.ts';
+import type { AbortedRanges, OpenTransaction } from '../storage/core/transaction-index.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
 import type { LogFailure, LogListener, PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogConfig } from '../storage/log-config.ts';
 import { baseOffsetOf } from './batch-offsets.ts';
 import type { ProducerVerdict } from './core/inputs.ts';
-
-export interface ReadRange {
-  /** At least one batch is returned even if it is larger. */
-  readonly maxBytes: number;
-  /** No batch that begins at or above this is returned. */
-  readonly below: Offset;
-  /** If set, the result lists the aborted transactions, and `below` must not exceed the LSO. */
-  readonly isCommitted?: boolean;
-}
+import type { ReadRange, RemoteTier, TimedBatch } from './remote-tier.ts';
 
 export interface ReplicaLogListener {
   onStored(end: Offset, truncations: number): void;
@@ -39,6 +30,8 @@ export interface ReplicaLogListener {
 
 /** Above this many unstored bytes, a follower withholds stream credit from its leader. */
 const backlogBytes = 16 * 1024 * 1024;
+/** The most recent producers of a partition that a new replica is told about. */
+const maxSeededProducers = 1_000;
 
 export class ReplicaLog implements LogListener {
   readonly corruptFiles = new CorruptFiles(() => this.#listener?.onCorruptFile());
@@ -50,6 +43,7 @@ export class ReplicaLog implements LogListener {
   #truncations = 0;
   #isResetting = false;
   #listener: ReplicaLogListener | undefined;
+  #remote: RemoteTier | undefined;
 
   constructor(log: PartitionLog) {
     this.#log = log;
@@ -82,6 +76,16 @@ export class ReplicaLog implements LogListener {
     return Promise.allSettled([this.#truncation, this.#epochWrite]);
   }
 
+  /** Defined if the topic is tiered. */
+  get remote(): RemoteTier | undefined {
+    return this.#remote;
+  }
+
+  attachRemote(remote: RemoteTier): void {
+    this.#remote = remote;
+  }
+
+  /** The first local offset. */
   get startOffset(): Offset {
     return this.#log.logStartOffset;
   }
@@ -214,6 +218,16 @@ export class ReplicaLog implements LogListener {
     return this.#log.producers?.describe();
   }
 
+  /** What a replica whose log begins at `end` cannot learn about producers from its own batches. */
+  producersBelow(end: Offset): ProducerSnapshot | undefined {
+    return this.#log.producers?.snapshotBelow(end, maxSeededProducers);
+  }
+
+  /** See `PartitionLog.seedProducers`. */
+  seedProducers(snapshot: ProducerSnapshot): void {
+    if (this.#truncation === undefined) this.#log.seedProducers(snapshot);
+  }
+
   /** The aborted transactions that overlap [from, to), which must end at or below the LSO. */
   abortedBetween(from: Offset, to: Offset): AbortedRanges {
     return this.#log.transactions.abortedBetween(from, to);
@@ -242,7 +256,20 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Like `read`, for callers that release the result so that its buffers can be reused. */
-  borrow(
+  borrow(from: Offset, range: ReadRange): CommittedRead | Promise<CommittedRead> {
+    const remote = this.#remote;
+    if (remote === undefined) return this.borrowLocal(from, range);
+    if (from < this.startOffset) return remote.read(from, range);
+    const found = this.borrowLocal(from, range);
+    if (!(found instanceof Promise)) return found;
+    // Local retention may overtake the read.
+    return found.catch((error: unknown) =>
+      from < this.startOffset ? remote.read(from, range) : Promise.reject(error),
+    );
+  }
+
+  /** Like `borrow`, but never waits for remote storage. */
+  borrowLocal(
     from: Offset,
     { maxBytes, below, isCommitted }: ReadRange,
   ): CommittedRead | Promise<CommittedRead> {
@@ -263,7 +290,7 @@ export class ReplicaLog implements LogListener {
   /** The base offset of the batch that contains `at`. It may lie below the log start offset. */
   async baseOf(at: Offset): Promise<Offset> {
     if (at >= this.endOffset) return at;
-    const read = await this.borrow(at, { maxBytes: 1, below: this.endOffset });
+    const read = await this.borrowLocal(at, { maxBytes: 1, below: this.endOffset });
     const base = read.buffers[0] === undefined ? at : baseOffsetOf(read.buffers[0]);
     read.release();
     return base < at ? base : at;
@@ -278,9 +305,14 @@ export class ReplicaLog implements LogListener {
   async findTimestamp(
     timestamp: number,
     below: Offset,
-    from?: Offset,
-  ): Promise<{ readonly offset: Offset; readonly timestamp: number } | undefined> {
+    from = offset(0),
+  ): Promise<TimedBatch | undefined> {
     const found = await this.#log.findTimestamp(timestamp, from).catch(this.corruptFiles.rethrow);
+    // Search the bucket second, because records move there and could otherwise slip past both searches.
+    if (this.#remote !== undefined && from < this.startOffset) {
+      const uploaded = await this.#remote.findTimestamp(timestamp, from);
+      if (uploaded !== undefined) return uploaded.offset < below ? uploaded : undefined;
+    }
     if (found === undefined || found.baseOffset >= below) return undefined;
     return {
       offset: offset(Math.max(found.baseOffset, this.startOffset)),
@@ -335,7 +367,7 @@ export class ReplicaLog implements LogListener {
 
   /** Applies the topic's retention; resolves to the log start. */
   applyRetention(): Promise<Offset> {
-    return this.#log.applyRetention();
+    return this.#log.applyRetention(this.#remote?.deletableEnd);
   }
 
   /** Durably marks the log as damaged from this offset on. */

@@ -41,6 +41,14 @@ export interface ReplicaManagerOptions
     Pick<LeaderRefresherOptions, 'refreshBatchSize'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
+  readonly tiers?: RemoteTiers;
+}
+
+/** Connects the replicas of tiered topics to remote storage. */
+export interface RemoteTiers {
+  /** Called whenever such a replica has received metadata. */
+  update(replica: PartitionDriver): void;
+  remove(replica: PartitionDriver): void;
 }
 
 export class ReplicaManager {
@@ -175,6 +183,8 @@ export class ReplicaManager {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.applyAssignment(partition);
+    if (topic.settings.isTiered && this.#drivers.get(logName(driver)) === driver)
+      this.#options.tiers?.update(driver);
     this.#repair.onMetadata(driver, { topic, partition });
     if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
     if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;
@@ -191,6 +201,7 @@ export class ReplicaManager {
 
   #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
     driver.step({ kind });
+    this.#options.tiers?.remove(driver);
     this.#former.add(driver);
     this.#drivers.delete(logName(driver));
   }

@@ -63,7 +63,10 @@ export class ReplicaRuntime implements ReplicaNode {
     const { event: name, ...evidence } = event;
     const fields = { ...this.#logFields(replica), ...evidence };
     const message = eventMessages[name];
-    const isDataLoss = name === 'committed-records-truncated' || name === 'log-discarded';
+    const isDataLoss =
+      name === 'committed-records-truncated' ||
+      name === 'log-discarded' ||
+      name === 'log-restarted-from-bucket';
     if (name === 'halted') this.#options.logger.error(name, message, fields);
     else if (isDataLoss) this.#eventLogger.warn(name, message, fields);
     else this.#eventLogger.info(name, message, fields);
@@ -139,6 +142,8 @@ const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
     'Copying this compacted log again, because the leader may have removed the marker of a transaction that is still open on this replica.',
   'log-discarded':
     'Discarding a log that predates an unclean election, without keeping a copy. It may hold acknowledged records that were lost, but the leader has since deleted all of its offsets.',
+  'log-restarted-from-bucket':
+    'Remote storage holds records that this new leader lacks, after an unclean election or a restore. Discarding the local log and continuing at the end of the uploaded records.',
   'isr-shrink-proposed': 'Proposing to remove lagging followers from the ISR.',
   'leadership-offered':
     'Followers cannot reach this leader; offering leadership to another ISR member.',

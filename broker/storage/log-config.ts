@@ -9,6 +9,8 @@ export interface LogConfig extends RollSettings, RetentionSettings {
   readonly producerExpiryMs: number;
   /** Undefined unless the topic is compacted. */
   readonly compaction: CompactionConfig | undefined;
+  /** Retention deletes only records that are in remote storage. */
+  readonly isTiered?: boolean;
   /** Lets every append use the disk reserve, as markers do. The writer must limit itself. */
   readonly mayUseReserve?: boolean;
 }

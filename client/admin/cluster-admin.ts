@@ -348,9 +348,9 @@ export class ClusterAdmin {
   }
 }
 
-/** Leaves out `isDiskFull`, which describes only the responding broker. */
+/** Leaves out the fields that describe only the responding broker. */
 export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
-  const { isDiskFull: _, ...response } = described;
+  const { isDiskFull: _disk, failingUploads: _uploads, ...response } = described;
   return {
     ...response,
     controller: response.controller,

@@ -22,7 +22,7 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down, a disk is full, or replicas are out of sync or share a machine.
+   * - `degraded`: a node is down, a disk is full, uploads fail, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
@@ -110,7 +110,13 @@ async function brokerProblems(
     .call(adminService.describeCluster, {}, limits, () => address)
     .catch(ignoreUnavailable);
   if (response === undefined) return [`Broker ${node} does not respond at ${address}.`];
-  return response.isDiskFull ? [`Broker ${node} has a full disk and rejects writes.`] : [];
+  return [
+    ...(response.isDiskFull ? [`Broker ${node} has a full disk and rejects writes.`] : []),
+    ...partitionProblems(
+      response.failingUploads ?? 0,
+      `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${node}`,
+    ),
+  ];
 }
 
 function voterProblems({ node, status, hasLostStorage }: VoterHealth): string[] {

@@ -180,6 +180,10 @@ export const errorTable = {
     'FAILED_PRECONDITION',
     'The log was truncated and no longer contains this position.',
   ),
+  REMOTE_STORAGE_UNAVAILABLE: transient(
+    'UNAVAILABLE',
+    'The records are in remote storage, which the broker cannot reach or may not read.',
+  ),
   DAMAGED_LOG: transient(
     'DATA_LOSS',
     "This replica's data is corrupt; another replica may be able to serve it.",

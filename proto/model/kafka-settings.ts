@@ -21,7 +21,6 @@ function flushInterval(name: string, min: number): SettingDefinition {
 
 const neverRecompressed = 'Brokers never recompress batches. Set the compression in the producer.';
 const automaticIndexes = 'Indexes are sized automatically.';
-const notTiered = 'Topics are stored only on the brokers.';
 
 export const kafkaTopicSettings: readonly SettingDefinition[] = [
   fixed('compression.type', 'producer', neverRecompressed),
@@ -51,9 +50,6 @@ export const kafkaTopicSettings: readonly SettingDefinition[] = [
     'false',
     'Use unclean.recovery=longest to allow elections that may lose data.',
   ),
-  fixed('remote.storage.enable', 'false', notTiered),
-  fixed('local.retention.ms', '-2', notTiered),
-  fixed('local.retention.bytes', '-2', notTiered),
 ];
 
 /** Describes a Kafka setting whose promise is broken by another setting of the same topic. */

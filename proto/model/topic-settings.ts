@@ -159,6 +159,32 @@ export const topicSettings: readonly SettingDefinition[] = [
     description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
   {
+    name: 'remote.storage.enable',
+    type: { kind: 'choice', values: ['true', 'false'] },
+    default: 'false',
+    description:
+      "Uploads the topic to the brokers' remote-storage, where retention.ms and retention.bytes then apply. A tiered topic cannot be changed back. A compacted topic is backed up instead, and stays on the brokers in full.",
+  },
+  duration(
+    'local.retention.ms',
+    -2,
+    -2,
+    'In a tiered topic, uploaded records older than this may be deleted from the brokers. -2 means retention.ms, and -1 no time limit.',
+  ),
+  {
+    name: 'local.retention.bytes',
+    type: { kind: 'integer', min: -2, max: unlimited, unit: 'bytes' },
+    default: '-2',
+    description:
+      'In a tiered topic, the replica size above which uploaded records may be deleted from the brokers. -2 means retention.bytes, and -1 no size limit.',
+  },
+  duration(
+    'remote.upload.interval.ms',
+    100,
+    60_000,
+    'How long committed records of a tiered topic may wait to fill an object before they are uploaded. This limits what a restore loses.',
+  ),
+  {
     name: 'guard.lock',
     type: { kind: 'text', pattern: /^[!-~]{0,249}$/, expected: 'a lock name, or empty' },
     default: '',
@@ -172,6 +198,13 @@ export interface TopicSettings {
   readonly retentionMs: number | undefined;
   /** Undefined means no limit. */
   readonly retentionBytes: number | undefined;
+  /** `remote.storage.enable` is set, so the topic is either tiered or, if compacted, backed up. */
+  readonly remoteStorage: boolean;
+  readonly isTiered: boolean;
+  /** The limits on the brokers' disks, which differ from the two above only in a tiered topic. */
+  readonly localRetentionMs: number | undefined;
+  readonly localRetentionBytes: number | undefined;
+  readonly uploadIntervalMs: number;
   readonly segmentBytes: number;
   readonly segmentMs: number;
   readonly maxMessageBytes: number;
@@ -254,9 +287,19 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
   const number = (name: string): number => Math.min(Number(text(name)), unlimited);
   const limit = (name: string): number | undefined => (number(name) < 0 ? undefined : number(name));
   const semiSync = text('semi.sync.replicas');
+  const compacts = text('cleanup.policy').includes('compact');
+  const remoteStorage = text('remote.storage.enable') === 'true';
+  const isTiered = remoteStorage && !compacts;
+  const localLimit = (name: string): number | undefined =>
+    limit(isTiered && number(`local.${name}`) !== -2 ? `local.${name}` : name);
   return {
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
+    remoteStorage,
+    isTiered,
+    localRetentionMs: localLimit('retention.ms'),
+    localRetentionBytes: localLimit('retention.bytes'),
+    uploadIntervalMs: number('remote.upload.interval.ms'),
     segmentBytes: number('segment.bytes'),
     segmentMs: number('segment.ms'),
     maxMessageBytes: number('max.message.bytes'),
@@ -273,13 +316,25 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     throttledFollowers: listItems(text('follower.replication.throttled.replicas')),
     throttledLeaders: listItems(text('leader.replication.throttled.replicas')),
     uncleanRecovery: text('unclean.recovery') === 'longest' ? 'longest' : 'wait',
-    compacts: text('cleanup.policy').includes('compact'),
+    compacts,
     deletes: text('cleanup.policy').includes('delete'),
     minDirtyRatio: number('min.cleanable.dirty.ratio'),
     deleteRetentionMs: number('delete.retention.ms'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
     guardLock: text('guard.lock') || undefined,
   };
+}
+
+/** Describes a local retention limit that exceeds the topic's total one. */
+export function findRetentionConflict(settings: TopicSettings): string | undefined {
+  const pairs = [
+    ['retention.ms', settings.localRetentionMs, settings.retentionMs],
+    ['retention.bytes', settings.localRetentionBytes, settings.retentionBytes],
+  ] as const;
+  for (const [name, local, total] of pairs)
+    if ((local ?? Infinity) > (total ?? Infinity))
+      return `local.${name}=${local ?? -1} keeps more than ${name}=${total}; lower it, or raise ${name}`;
+  return undefined;
 }
 
 /** The min ISR of a partition, capped at its replica count (rule B3.19). */

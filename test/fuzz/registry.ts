@@ -23,6 +23,10 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
     (await import('./targets/stored-files.ts')).abortedTransactionTarget,
   'transaction-marker': async () =>
     (await import('./targets/stored-files.ts')).transactionMarkerTarget,
+  'bucket-manifest': async () => (await import('./targets/bucket.ts')).manifestTarget,
+  'bucket-page': async () => (await import('./targets/bucket.ts')).pageTarget,
+  'bucket-index': async () => (await import('./targets/bucket.ts')).objectIndexTarget,
+  'bucket-block': async () => (await import('./targets/bucket.ts')).blockTarget,
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
   'lock-records': async () => (await import('./targets/messages.ts')).lockRecordsTarget,

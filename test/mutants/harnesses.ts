@@ -201,6 +201,24 @@ export const harnesses: readonly Harness[] = [
     ),
   },
   {
+    name: 'tiered-simulator',
+    areas: ['tiering'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) => {
+      const leftOut = [
+        'readers',
+        'groups',
+        'writers',
+        'topics',
+        'partitions',
+        'churn',
+        'compacted',
+        'nodes',
+      ] as const;
+      const reduction = { faults: undefined, leftOut };
+      assertNoViolation(await module.simulateCluster(seed, { variants: ['tiered'], reduction }));
+    }),
+  },
+  {
     name: 'acl-simulator',
     areas: ['access'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>

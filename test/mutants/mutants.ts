@@ -17,6 +17,7 @@ import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
 import { replicationMutants } from './patches/replication.ts';
 import { storageMutants } from './patches/storage.ts';
+import { tieringMutants } from './patches/tiering.ts';
 import { transactionMutants } from './patches/transaction.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -35,6 +36,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...producerMutants,
   ...storageMutants,
+  ...tieringMutants,
   ...transactionMutants,
 ];
 

@@ -47,6 +47,7 @@ const { values } = parseToolOptions(usage, {
     'kafka-groups': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     acls: { type: 'boolean', default: false },
+    tiered: { type: 'boolean', default: false },
     locks: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },

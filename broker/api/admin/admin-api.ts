@@ -18,6 +18,7 @@ import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import type {
   AdminChange,
+  AdminChangeKind,
   AdminChangeResult,
   ClusterChangeKind,
   ControllerGateway,
@@ -41,6 +42,7 @@ import {
 } from './descriptions.ts';
 import { EventSession, type EventSubscription } from './event-session.ts';
 import {
+  countFailingUploads,
   type DiskUsage,
   diskUsage,
   type LocalStorage,
@@ -58,6 +60,7 @@ export interface AdminApiOptions {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
+  readonly hasRemoteStorage?: boolean;
 }
 
 export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings'> {
@@ -102,6 +105,13 @@ const hasLevelTwoOptions: {
     assignment !== undefined || validateOnly === true,
 };
 
+const newTopicSettings: {
+  readonly [Kind in AdminChangeKind]?: (request: AdminChange<Kind>) => ReadonlyMap<string, string>;
+} = {
+  createTopic: ({ config }) => config,
+  alterTopic: ({ set }) => set,
+};
+
 /** A stored password would be ignored, and the operator would believe that the old one is revoked. */
 function checkNotSuperUser(
   { name, set }: AdminChange<'alterUser'>,
@@ -144,6 +154,8 @@ export class AdminApi {
     if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
+    if (newTopicSettings[kind]?.(request).get('remote.storage.enable') === 'true')
+      this.#requireRemoteStorage();
     if (hasLevelTwoOptions[kind]?.(request) === true)
       requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
     return admission.audited(context, kind, request, () =>
@@ -264,7 +276,11 @@ export class AdminApi {
   describeCluster(context: RequestContext): ClusterDescription {
     this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     const { metadata, storage } = this.#options;
-    return describeCluster(metadata, storage()?.maintenance.space.isOutOfSpace ?? false);
+    const local = storage();
+    return {
+      ...describeCluster(metadata, local?.maintenance.space.isOutOfSpace ?? false),
+      failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
+    };
   }
 
   /** Confirms the quorum, then describes the cluster from metadata that is at least as recent. */
@@ -339,6 +355,16 @@ export class AdminApi {
     const { metadata } = this.#options;
     if (find(metadata.image) === undefined) await waitForLatestMetadata(this.#options, context);
     return find(metadata.image);
+  }
+
+  #requireRemoteStorage(): void {
+    const { metadata, hasRemoteStorage, nodeId } = this.#options;
+    requireFeature(metadata.image.featureLevel, 'tieredStorage');
+    if (hasRemoteStorage) return;
+    const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
+    throw new HighwaterError('INVALID_CONFIG', message, {
+      facts: { setting: 'remote.storage.enable' },
+    });
   }
 
   #storage(): LocalStorage {

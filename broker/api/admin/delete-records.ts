@@ -43,6 +43,9 @@ export async function deleteRecords(
     const message = `cannot delete records before offset ${beforeOffset} until the transaction at offset ${lastStableOffset} has ended`;
     throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { facts: { lastStableOffset } });
   }
+  // The bucket goes first: a local record may be deleted only if it is uploaded or deleted there.
+  const { remote } = replica.log;
+  if (remote !== undefined) await remote.deleteRecords(beforeOffset, { ...wait, pollMs });
   const localStart = await replica.deleteRecords(beforeOffset);
   let starts = new Map<NodeId, number>();
   const isDeletedEverywhere = (): boolean => {
@@ -57,7 +60,9 @@ export async function deleteRecords(
   const subscribe = (wake: () => void) => replica.onceChanged(wake);
   if (await waitUntil(isDeletedEverywhere, { ...wait, pollMs, subscribe })) {
     // Another deletion may have gone further on the leader than on the followers.
-    return { logStartOffset: offset(Math.min(localStart, ...starts.values())) };
+    return {
+      logStartOffset: offset(Math.min(localStart, replica.logStartOffset, ...starts.values())),
+    };
   }
   const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);
   const message = `the leader deleted the records before offset ${beforeOffset}, but broker ${missing.join(', ')} did not confirm in time`;

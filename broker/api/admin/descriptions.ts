@@ -48,6 +48,8 @@ export interface ClusterDescription {
   readonly colocatedPartitions: number;
   /** Refers to the responding broker only. */
   readonly isDiskFull: boolean;
+  /** The partitions that the responding broker fails to upload, if any. */
+  readonly failingUploads?: number | undefined;
 }
 
 interface BrokerDescription

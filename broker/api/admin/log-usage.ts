@@ -28,7 +28,17 @@ interface LogUsage {
   readonly logStart: Offset;
   /** Undefined on a follower, and on a new leader until it is current. */
   readonly highWatermark: Offset | undefined;
+  /** The size on the local disk. */
   readonly sizeBytes: number;
+  /** Defined on the leader of a tiered partition, once it has read the manifest. */
+  readonly remote: RemoteUsage | undefined;
+}
+
+interface RemoteUsage {
+  readonly sizeBytes: number;
+  readonly localStart: Offset;
+  readonly uploadedEnd: Offset;
+  readonly uploadLagMs: number;
 }
 
 export function diskUsage(storage: LocalStorage): DiskUsage {
@@ -53,7 +63,26 @@ export function usageByTopic(replicas: Iterable<Partition>, traffic: TrafficStat
       logStart: replica.logStartOffset,
       highWatermark: replica.isLeader ? replica.latestOffset : undefined,
       sizeBytes: replica.log.bytes,
+      remote: remoteUsage(replica),
     });
   }
   return [...topics.values()];
+}
+
+function remoteUsage({ log, localStartOffset }: Partition): RemoteUsage | undefined {
+  const { uploaded, uploadStatus, bytes = 0 } = log.remote ?? {};
+  if (uploaded === undefined || uploadStatus === undefined) return undefined;
+  return {
+    sizeBytes: bytes,
+    localStart: localStartOffset,
+    uploadedEnd: uploaded.endOffset,
+    uploadLagMs: Math.round(uploadStatus.lagMs),
+  };
+}
+
+/** Counts the partitions led here whose last upload to remote storage failed. */
+export function countFailingUploads(replicas: Iterable<Partition>): number {
+  let count = 0;
+  for (const { log } of replicas) if (log.remote?.uploadStatus?.problem !== undefined) count++;
+  return count;
 }

@@ -2,7 +2,8 @@
  * A long-polling fetch: it fills one response until it has `minBytes` or its wait time ends.
  *
  * Partitions are read in passes, in request order. A pass waits for its disk reads. Otherwise a
- * busy partition in memory would fill every response and starve one that is on disk.
+ * busy partition in memory would fill every response and starve one that is on disk. It does not
+ * wait for remote storage, whose downloads are cached for the next fetch.
  */
 
 import { copyTogether, retainedBytes } from '../../../proto/model/buffer-retention.ts';
@@ -34,6 +35,8 @@ export interface FetchLimits {
 type FetchEntry = PartitionReader | PartitionData;
 
 export const maxFetchWaitMs = 60_000;
+/** A fetch with nothing else to return waits this long for remote storage, even if it asked for less. */
+const downloadWaitMs = 500;
 
 export class DelayedFetch {
   readonly #entries: readonly FetchEntry[];
@@ -46,8 +49,8 @@ export class DelayedFetch {
   readonly #softBytes: number;
   readonly #hardBytes: number;
   readonly #results = new Map<PartitionReader, PartitionData & { batches: Buffer[] }>();
-  /** Readers that ran out of data, with their visible end at that moment. */
-  readonly #drained = new Map<PartitionReader, { isBehind: boolean; end: Offset }>();
+  /** Readers that ran out of data, with their visible end at that moment, or none during a download. */
+  readonly #drained = new Map<PartitionReader, { isBehind: boolean; end: Offset | undefined }>();
   readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
   readonly #proofs: Promise<void>[] = [];
   #bytes = 0;
@@ -56,6 +59,7 @@ export class DelayedFetch {
   #hasFailure: boolean;
   /** Set when a batch did not fit. Nothing more is read, so that no further read is wasted. */
   #hasOverflowed = false;
+  #hasDownloads = false;
   #wake: (() => void) | undefined;
 
   constructor(
@@ -80,7 +84,7 @@ export class DelayedFetch {
   /** Resolves to one result per requested partition, in request order. */
   async run(clock: Clock): Promise<PartitionData[]> {
     const { signal } = this.#context;
-    const deadlineMs = clock.now() + this.#waitMs;
+    const startMs = clock.now();
     const subscribe = (wake: () => void): undefined => {
       this.#wake = wake;
     };
@@ -88,10 +92,10 @@ export class DelayedFetch {
     listenForAbort(signal, close);
     try {
       await this.#readAvailable();
-      while (!this.#canComplete && clock.now() < deadlineMs) {
+      while (!this.#canComplete && clock.now() < startMs + this.#maxWaitMs) {
         await waitUntil(() => this.#hasPartitionChanged(), {
           clock,
-          deadlineMs,
+          deadlineMs: startMs + this.#maxWaitMs,
           signal,
           subscribe,
         });
@@ -107,6 +111,10 @@ export class DelayedFetch {
       close();
       this.#account.close();
     }
+  }
+
+  get #maxWaitMs(): number {
+    return Math.max(this.#waitMs, this.#hasDownloads && this.#bytes === 0 ? downloadWaitMs : 0);
   }
 
   get #canComplete(): boolean {
@@ -204,6 +212,10 @@ export class DelayedFetch {
           end: reader.visibleEnd,
         });
         break;
+      case 'downloading':
+        this.#hasDownloads = true;
+        this.#drained.set(reader, { isBehind: false, end: undefined });
+        break;
       case 'proving':
         this.#proofs.push(step.done);
         break;
@@ -261,7 +273,7 @@ export class DelayedFetch {
     const drained = this.#drained.get(reader);
     if (drained?.isBehind === true) return reader.failedResult('NOT_CAUGHT_UP');
     // A reader that was skipped because the response was full is not known to be at the end.
-    const isAtEnd = drained !== undefined && reader.visibleEnd <= drained.end;
+    const isAtEnd = drained?.end !== undefined && reader.visibleEnd <= drained.end;
     return reader.emptyResult(isAtEnd || reader.isDone);
   }
 }

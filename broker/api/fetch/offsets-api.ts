@@ -23,6 +23,9 @@ export interface OffsetQuery extends PartitionRef {
   /** A number is a timestamp, in milliseconds since the Unix epoch. */
   readonly target:
     | 'earliest'
+    | 'earliest-local'
+    | 'last-uploaded'
+    | 'first-not-uploaded'
     | 'latest'
     | 'max-timestamp'
     | number
@@ -67,6 +70,8 @@ const maxConcurrentSearches = 8;
 export class OffsetsApi {
   readonly #options: OffsetsApiOptions;
   readonly #searches = new Semaphore(maxConcurrentSearches);
+  /** Separate, so that a slow bucket delays no search in other topics. */
+  readonly #remoteSearches = new Semaphore(maxConcurrentSearches);
 
   constructor(options: OffsetsApiOptions) {
     this.#options = options;
@@ -149,20 +154,26 @@ export class OffsetsApi {
     { queueSlots, searchCutoff }: Lookup,
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
     const { log } = replica;
+    if (log.remote !== undefined && dependsOnManifest(target)) await log.remote.refresh();
     const below = readUncommitted ? replica.highWatermark : replica.lastStableOffset;
     const isEndKnown =
       replica.latestOffset !== undefined && (readUncommitted || log.lastStableOffset !== undefined);
-    if (target === 'earliest') return { position: withEpoch(replica, log.startOffset) };
+    if (target === 'earliest') return { position: withEpoch(replica, replica.logStartOffset) };
+    if (target === 'earliest-local')
+      return { position: withEpoch(replica, replica.localStartOffset) };
+    if (target === 'last-uploaded' || target === 'first-not-uploaded')
+      return locateUploadedEnd(replica, target === 'last-uploaded' ? -1 : 0);
     if (typeof target === 'object') {
       const end = replica.endOfEpoch(target.endOfEpoch);
       return end === undefined ? {} : { position: { offset: end.offset, leaderEpoch: end.epoch } };
     }
     if (target === 'max-timestamp' && !isEndKnown) throw highWatermarkUnknown();
     if (target !== 'latest') {
-      const scope = { log, inspector: this.#options.inspector, below };
+      const scope = { replica, inspector: this.#options.inspector, below };
       const search = () =>
         target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
-      const found = await queueSlots.run(() => this.#searches.run(search, searchCutoff.signal));
+      const searches = log.remote === undefined ? this.#searches : this.#remoteSearches;
+      const found = await queueSlots.run(() => searches.run(search, searchCutoff.signal));
       if (found !== undefined)
         return { position: withEpoch(replica, found.offset), timestamp: found.timestamp };
     }
@@ -172,7 +183,18 @@ export class OffsetsApi {
   }
 }
 
+/** Consumers ask for the end of an epoch after every election, so that must not need the bucket. */
+function dependsOnManifest(target: OffsetQuery['target']): boolean {
+  return target !== 'latest' && target !== 'earliest-local' && typeof target !== 'object';
+}
+
+function locateUploadedEnd(replica: Partition, delta: number): Pick<OffsetResult, 'position'> {
+  const uploaded = replica.log.remote?.uploaded;
+  if (uploaded === undefined || uploaded.startOffset === uploaded.endOffset) return {};
+  return { position: withEpoch(replica, (uploaded.endOffset + delta) as Offset) };
+}
+
 function withEpoch(replica: Partition, offset: Offset): OffsetAndEpoch {
-  const previous = offset > replica.log.startOffset ? ((offset - 1) as Offset) : offset;
+  const previous = offset > replica.logStartOffset ? ((offset - 1) as Offset) : offset;
   return { offset, leaderEpoch: replica.epochAt(previous) ?? leaderEpoch(0) };
 }

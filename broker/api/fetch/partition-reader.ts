@@ -6,6 +6,7 @@ import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Position } from '../../replication/core/reading.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { RemoteTier } from '../../replication/remote-tier.ts';
 import type { AbortedTransaction } from '../../storage/core/transaction-index.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { CommittedRead } from '../../storage/log/log-transactions.ts';
@@ -18,7 +19,7 @@ import {
 } from '../hosted-partitions.ts';
 import { createFailure, errorToFailure, type Failure } from '../request.ts';
 import type { LeadershipProver, PendingProof } from './leadership-prover.ts';
-import { hideTransactions, listAborts } from './transaction-filter.ts';
+import { hideAborted, hideTransactions, listAborts } from './transaction-filter.ts';
 
 /**
  * - `any`: whatever this replica has below its high watermark.
@@ -101,6 +102,8 @@ export type ReadStep =
   | ({ readonly kind: 'proving' } & PendingProof)
   /** A disk read is in flight. Step again after `done`, which resolves to the memory it holds. */
   | { readonly kind: 'reading'; readonly done: Promise<number>; readonly requestedBytes: number }
+  /** Remote storage is being read. Step again after `done`. The reader holds no memory meanwhile. */
+  | { readonly kind: 'downloading'; readonly done: Promise<void> }
   /** The next batch exceeds the hard limit. The reader keeps it for the next step. */
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'failed'; readonly data: PartitionData };
@@ -174,6 +177,14 @@ export class PartitionReader {
     );
   }
 
+  /** Defined if the next record is no longer on the local disk of a tiered topic. */
+  get #remote(): RemoteTier | undefined {
+    const { remote } = this.replica.log;
+    return remote !== undefined && this.#nextOffset < this.replica.localStartOffset
+      ? remote
+      : undefined;
+  }
+
   /** True once a bounded read has reached its end offset. */
   get isDone(): boolean {
     return this.#request.endOffset !== undefined && this.#nextOffset >= this.#request.endOffset;
@@ -188,6 +199,17 @@ export class PartitionReader {
       );
     if (this.#failure !== undefined) return this.#fail(this.#failure);
     if (this.#level === 'linearizable' && !this.#isProved) return this.#prove();
+    const remote = this.#remote;
+    if (remote === undefined) return this.#decide(limits);
+    try {
+      const done = remote.prepare(this.#nextOffset);
+      return done === undefined ? this.#decide(limits) : { kind: 'downloading', done };
+    } catch (error) {
+      return this.#fail(errorToFailure(error));
+    }
+  }
+
+  #decide(limits: StepLimits): ReadStep {
     const verdict = this.replica.decideRead({
       offset: this.#nextOffset,
       position: toPosition(this.#nextOffset, this.#epoch),
@@ -227,13 +249,14 @@ export class PartitionReader {
     const { endOffset = range.upTo } = this.#request;
     const below = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
     const maxBytes = Math.min(softBytes, this.maxBytes);
-    const { log } = this.replica;
-    const stored =
-      prefetched ?? log.borrow(range.from, { maxBytes, below, isCommitted: this.#isCommitted });
+    const remote = this.#remote;
+    const wanted = { maxBytes, below, isCommitted: this.#isCommitted };
+    const known = prefetched ?? remote?.tryRead(range.from, wanted);
+    if (known instanceof Promise) return { kind: 'downloading', done: known };
+    const stored = known ?? this.replica.log.borrowLocal(range.from, wanted);
     if (stored instanceof Promise)
       return { kind: 'reading', done: this.#awaitDisk(stored), requestedBytes: maxBytes };
-    const isHiding = log.hasTransactions && this.#request.listsAborts !== true;
-    const read = isHiding ? hideTransactions(stored) : stored;
+    const read = this.#filter(stored, remote !== undefined);
     if (read.bytes === 0) {
       if (below >= range.upTo) return { kind: 'wait', isBehind: false };
       // The end offset is inside the next batch, so read exactly that batch.
@@ -253,7 +276,13 @@ export class PartitionReader {
       listAborts(read),
     );
     const records = read.endOffset - range.from;
-    return { kind: 'batches', data, read, records, isFromDisk: prefetched !== undefined };
+    return { kind: 'batches', data, read, records, isFromDisk: known !== undefined };
+  }
+
+  /** The bucket may hold transactions even if this replica's log has never seen one. */
+  #filter(stored: CommittedRead, isRemote: boolean): CommittedRead {
+    if (this.#request.listsAborts === true) return isRemote ? hideAborted(stored) : stored;
+    return isRemote || this.replica.log.hasTransactions ? hideTransactions(stored) : stored;
   }
 
   async #awaitDisk(reading: Promise<CommittedRead>): Promise<number> {
@@ -261,7 +290,8 @@ export class PartitionReader {
       this.#prefetched = await reading;
       return retainedBytes(this.#prefetched.buffers);
     } catch (error) {
-      this.#failure = errorToFailure(error);
+      // If local retention has overtaken the read, the next step continues in remote storage.
+      if (this.#remote === undefined) this.#failure = errorToFailure(error);
       return 0;
     }
   }
@@ -324,9 +354,9 @@ export class PartitionReader {
   }
 
   #createFailure(code: ErrorCode, facts: ErrorFacts = {}): Failure {
-    const { log, highWatermark } = this.replica;
+    const { logStartOffset, highWatermark } = this.replica;
     return createFailure(code, {
-      facts: { ...facts, offset: this.#nextOffset, logStartOffset: log.startOffset, highWatermark },
+      facts: { ...facts, offset: this.#nextOffset, logStartOffset, highWatermark },
     });
   }
 
@@ -349,7 +379,7 @@ export class PartitionReader {
       highWatermark: this.replica.highWatermark,
       lastStableOffset: this.replica.lastStableOffset,
       aborted,
-      logStartOffset: this.replica.log.startOffset,
+      logStartOffset: this.replica.logStartOffset,
       nextOffset: this.#nextOffset,
       nextEpoch: this.#epoch ?? this.#committedEpoch(),
       caughtUp: isCaughtUp && (this.isDone || isEndCurrent),

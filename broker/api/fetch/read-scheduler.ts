@@ -4,7 +4,7 @@
  * how results are packed into responses. A reader is in one of four states:
  *
  * - ready: queued for a step, round-robin.
- * - parked: at the end of its partition. It costs nothing until the partition changes.
+ * - parked: at the end of its partition, or waiting for remote storage. It delays no other reader.
  * - in flight: waiting for a disk read or a leadership proof.
  * - resumed: holding the result of one. These go first, because others may need their memory.
  */
@@ -102,6 +102,9 @@ export class ReadScheduler {
       case 'wait':
         this.#park(reader);
         break;
+      case 'downloading':
+        this.#parkUntil(reader, step.done);
+        break;
       case 'proving':
         this.#waits.set(reader, step.cancel);
         void step.done.then(() => this.#resume(reader, 0));
@@ -133,13 +136,24 @@ export class ReadScheduler {
   }
 
   #park(reader: PartitionReader): void {
-    const unsubscribe = reader.replica.onceChanged(() => {
-      // The reader may have been removed by an earlier listener of the same change.
-      if (!this.#waits.delete(reader)) return;
-      this.#ready.add(reader);
-      this.#onRunnable();
-    });
-    this.#waits.set(reader, unsubscribe);
+    this.#waits.set(
+      reader,
+      reader.replica.onceChanged(() => this.#unpark(reader)),
+    );
+  }
+
+  #parkUntil(reader: PartitionReader, done: Promise<void>): void {
+    this.#waits.set(
+      reader,
+      onceResolved(done, () => this.#unpark(reader)),
+    );
+  }
+
+  #unpark(reader: PartitionReader): void {
+    // The reader may have been removed by an earlier listener of the same change.
+    if (!this.#waits.delete(reader)) return;
+    this.#ready.add(reader);
+    this.#onRunnable();
   }
 
   #reserve(reader: PartitionReader, requestedBytes: number): void {
@@ -160,4 +174,13 @@ export class ReadScheduler {
     else this.dequeue(reader);
     this.#onRunnable();
   }
+}
+
+/** Returns a function that drops the listener, so that a slow download retains no finished fetch. */
+function onceResolved(done: Promise<void>, listener: () => void): () => void {
+  let pending: (() => void) | undefined = listener;
+  void done.then(() => pending?.());
+  return () => {
+    pending = undefined;
+  };
 }

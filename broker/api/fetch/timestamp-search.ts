@@ -7,7 +7,7 @@ import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { TimedOffset } from '../inspect/inspection.ts';
 
 export interface SearchScope {
-  readonly log: Partition['log'];
+  readonly replica: Partition;
   readonly inspector: BatchInspector;
   /** Records at or above this offset are ignored. */
   readonly below: Offset;
@@ -15,15 +15,15 @@ export interface SearchScope {
 
 /** Finds the first record with a timestamp of at least `timestamp`. */
 export async function findByTimestamp(
-  { log, inspector, below }: SearchScope,
+  { replica, inspector, below }: SearchScope,
   timestamp: number,
 ): Promise<TimedOffset | undefined> {
-  for (let from = log.startOffset; from < below; ) {
-    const batch = await log.findTimestamp(timestamp, below, from);
+  for (let from = replica.logStartOffset; from < below; ) {
+    const batch = await replica.log.findTimestamp(timestamp, below, from);
     if (batch === undefined) break;
-    const bytes = await readBatchAt(log, batch.offset, below);
+    const bytes = await readBatchAt(replica, batch.offset, below);
     if (bytes === undefined) {
-      from = offset(Math.max(batch.offset + 1, log.startOffset));
+      from = offset(Math.max(batch.offset + 1, replica.logStartOffset));
       continue;
     }
     const header = nextBatch(bytes, 0);
@@ -56,14 +56,14 @@ export async function findMaxTimestamp(scope: SearchScope): Promise<TimedOffset 
 
 /** Returns undefined if retention has deleted the batch in the meantime. */
 async function readBatchAt(
-  log: Partition['log'],
+  replica: Partition,
   at: Offset,
   below: Offset,
 ): Promise<Buffer | undefined> {
   try {
-    return (await log.read(at, { maxBytes: 1, below }))[0];
+    return (await replica.log.read(at, { maxBytes: 1, below }))[0];
   } catch (error) {
-    if (at < log.startOffset) return undefined;
+    if (at < replica.logStartOffset) return undefined;
     throw error;
   }
 }

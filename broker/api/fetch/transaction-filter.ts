@@ -12,11 +12,26 @@ import type { CommittedRead } from '../../storage/log/log-transactions.ts';
 
 /** Replaces markers and aborted batches with empty batches. Records are never copied. */
 export function hideTransactions(read: CommittedRead): LogRead {
+  return hideBatches(read, (header) => isHidden(header, read));
+}
+
+/**
+ * Replaces only aborted batches, for a Kafka client that reads from remote storage. Their markers may
+ * have been lost in a restore, so listing them could hide the producer's later, committed batches.
+ */
+export function hideAborted(read: CommittedRead): LogRead {
+  const { aborted } = read;
+  return aborted === undefined
+    ? read
+    : hideBatches(read, (header) => !isControl(header) && aborted.find(header) !== undefined);
+}
+
+function hideBatches(read: LogRead, hides: (header: BatchHeader) => boolean): LogRead {
   const buffers: Buffer[] = [];
   for (const buffer of read.buffers) {
     let keptFrom = 0;
     for (const header of batchHeaders(buffer)) {
-      if (!isHidden(header, read)) continue;
+      if (!hides(header)) continue;
       if (header.at > keptFrom) buffers.push(buffer.subarray(keptFrom, header.at));
       buffers.push(emptyBatch(header));
       keptFrom = header.at + header.byteLength;

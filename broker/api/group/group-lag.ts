@@ -95,7 +95,7 @@ export function withRecordLag(lag: PartitionLag, replica: Partition | undefined)
   // A replica that is out of sync, or has an old high watermark, would understate the lag.
   if (replica?.isInIsr !== true || !replica.isHighWatermarkCurrent) return lag;
   const { highWatermark, lastStableOffset } = replica;
-  const lagRecords = lastStableOffset - Math.max(replica.log.startOffset, lag.committedOffset ?? 0);
+  const lagRecords = lastStableOffset - Math.max(replica.logStartOffset, lag.committedOffset ?? 0);
   return { ...lag, highWatermark, lastStableOffset, ...(lagRecords > 0 ? { lagRecords } : noLag) };
 }
 
@@ -107,6 +107,8 @@ export async function withByteAndTimeLag(
   const { lastStableOffset: end, lagRecords = 0 } = lag;
   if (replica === undefined || end === undefined) return lag;
   const from = offset(end - lagRecords);
+  // Descriptions and metrics must not wait for remote storage.
+  if (from < replica.localStartOffset) return lag;
   if (replica.log.hasTransactions && (await hasNoRecords(replica, from, end).catch(() => false)))
     return { ...lag, ...noLag };
   const [timestamp, lagBytes] = await Promise.all([

@@ -195,7 +195,7 @@ function checkLeadership(replica: Partition, request: AwaitStoredRequest): void 
 /** An epoch has only one leader, so a matching epoch at the offset identifies the same records. */
 function hasRecords(replica: Partition, { endOffset, leaderEpoch }: AwaitStoredRequest): boolean {
   // Deleted records were committed. Their epoch history is gone, so they cannot be checked.
-  if (endOffset <= replica.logStartOffset) return true;
+  if (endOffset <= replica.localStartOffset) return true;
   return (
     endOffset <= replica.logEndOffset && replica.epochAt(offset(endOffset - 1)) === leaderEpoch
   );

@@ -88,7 +88,12 @@ function wrongBroker(name: KafkaErrorName): CodeTable {
 }
 
 function storageFailure(name: KafkaErrorName): CodeTable {
-  return { DISK_FULL: name, STORAGE_ERROR: name, DAMAGED_LOG: name };
+  return {
+    DISK_FULL: name,
+    STORAGE_ERROR: name,
+    DAMAGED_LOG: name,
+    REMOTE_STORAGE_UNAVAILABLE: name,
+  };
 }
 
 /** An unlisted code becomes `retriable` if a retry may help, and otherwise a final error. */

@@ -15,14 +15,16 @@ type ListRequest = RequestOf<typeof listOffsetsApi>;
 type EpochRequest = RequestOf<typeof offsetForLeaderEpochApi>;
 type NextResult = () => Pick<OffsetResult, 'failure' | 'position' | 'timestamp'>;
 
-/** The meanings of negative timestamps. -4 asks for the earliest offset on the local disk. */
+/** The meanings of negative timestamps. */
 const specialTargets = new Map<number, OffsetQuery['target']>([
   [-1, 'latest'],
   [-2, 'earliest'],
   [-3, 'max-timestamp'],
-  [-4, 'earliest'],
+  [-4, 'earliest-local'],
+  [-5, 'last-uploaded'],
+  [-6, 'first-not-uploaded'],
 ]);
-/** The other negative timestamps ask about remote storage. No record matches this one. */
+/** Stands in for any other negative timestamp. No record matches it. */
 const noRecord = Number.MAX_SAFE_INTEGER;
 /** The replica ID with which Kafka's tools ask a follower for its offsets. */
 const debuggingReplicaId = -2;

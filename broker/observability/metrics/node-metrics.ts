@@ -15,6 +15,7 @@ import { addProcessMetrics } from './process-metrics.ts';
 import { addQueueMetrics } from './queue-metrics.ts';
 import { type HistogramData, MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
+import { addTieringMetrics } from './tiering-metrics.ts';
 import type { TopicTraffic, TrafficStats } from './traffic.ts';
 import { addTransactionMetrics } from './transaction-metrics.ts';
 
@@ -49,6 +50,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);
   addQuotaCounters(registry, node);
+  addTieringMetrics(registry, node);
   addTransactionMetrics(registry, node);
   addQueueMetrics(registry, node);
   addLockMetrics(registry, node);

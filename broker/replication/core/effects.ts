@@ -298,6 +298,12 @@ export type PartitionEvent =
       readonly watermark: Offset;
     }
   | {
+      readonly event: 'log-restarted-from-bucket';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+      readonly uploadedEnd: Offset;
+    }
+  | {
       readonly event: 'isr-shrink-proposed';
       readonly removed: readonly NodeId[];
       readonly logEnd: Offset;

@@ -275,7 +275,8 @@ function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: 
   log.stored = log.stored < log.end ? log.stored : log.end;
   log.history = [...truncateEpochs(log.history, log.end)];
   if (watermark > log.end) state.watermark = log.end;
-  beginTruncation(state, role, effects);
+  role.phase = 'truncating';
+  beginTruncation(state, effects);
   effects.push({ kind: 'truncate', to: log.end, truncations: log.truncations, keepCopy });
 }
 
@@ -294,20 +295,26 @@ function restartLog(state: PartitionState, role: Follower, start: Offset, effect
     const offsets = { leaderEpoch: role.epoch, logEnd: log.end, leaderStart: start, watermark };
     effects.push({ kind: 'event', event: { event: 'log-discarded', ...offsets } });
   }
+  role.phase = 'truncating';
+  resetLog(state, start, effects);
+}
+
+/** Empties the log and moves it to `start`. */
+export function resetLog(state: PartitionState, start: Offset, effects: Effect[]): void {
+  const { log } = state;
   log.start = start;
   log.end = start;
   // Until the reset is durable, an election report must not claim more than the old log had.
   log.stored = log.stored < start ? log.stored : start;
   log.history = [];
   state.watermark = start;
-  beginTruncation(state, role, effects);
+  beginTruncation(state, effects);
   effects.push({ kind: 'reset', to: start, truncations: log.truncations });
   effects.push({ kind: 'watermark', offset: start });
 }
 
-function beginTruncation(state: PartitionState, role: Follower, effects: Effect[]): void {
+function beginTruncation(state: PartitionState, effects: Effect[]): void {
   if (state.log.end === state.log.start) forgetLostEpoch(state, effects);
-  role.phase = 'truncating';
   state.log.truncations++;
   state.log.isTruncating = true;
 }

@@ -20,6 +20,7 @@ import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { ProducerRejection } from '../../storage/core/producer-state.ts';
 import type { OpenResponse } from './effects.ts';
 import type { PartitionMetadata } from './metadata.ts';
+import type { UploadedLog } from './uploaded-log.ts';
 
 export type Input =
   | MetadataApplied
@@ -29,6 +30,7 @@ export type Input =
   | LogTruncated
   | LogStartMoved
   | LogFailed
+  | ManifestClaimed
   | VerifiedEpochPersisted
   | FollowerOpened
   | FollowerReported
@@ -111,6 +113,13 @@ export interface LogFailed {
   readonly kind: 'log-failed';
   /** True if the log is intact and only lacks disk space. */
   readonly isDiskFull?: boolean;
+}
+
+/** This replica has fenced earlier leaders out of the bucket, so `uploaded` is final. */
+export interface ManifestClaimed {
+  readonly kind: 'manifest-claimed';
+  readonly leaderEpoch: LeaderEpoch;
+  readonly uploaded: UploadedLog;
 }
 
 /** A `persist-verified-epoch` effect is durable. */

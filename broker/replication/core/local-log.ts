@@ -20,6 +20,7 @@ import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import { leaveRole, waitsToLead } from './roles.ts';
 import type { PartitionState } from './state.ts';
+import { mustCheckUploaded } from './uploaded-log.ts';
 import { maybeVerify } from './verified-epoch.ts';
 
 export function onLogStored(state: PartitionState, input: LogStored, effects: Effect[]): void {
@@ -64,7 +65,8 @@ export function onLogTruncated(
   if (log.end === log.start)
     onLogStored(state, { kind: 'stored', end: log.end, truncations: log.truncations }, effects);
   if (role.kind === 'follower' && role.phase === 'truncating') openStream(state, role, effects);
-  if (metadata !== undefined && waitsToLead(state)) becomeLeader(state, metadata, effects);
+  if (metadata !== undefined && waitsToLead(state) && !mustCheckUploaded(state, metadata))
+    becomeLeader(state, metadata, effects);
 }
 
 /** Advances the log start offset, but never past the high watermark (rule B2.11). */

@@ -49,4 +49,6 @@ export interface PartitionSettings {
   readonly maxLagTimeMs: number;
   /** Replicas compact independently, so their logs can differ even below the high watermark. */
   readonly isCompacted?: boolean;
+  /** Committed records are uploaded to a bucket; see `uploaded-log.ts`. */
+  readonly isTiered?: boolean;
 }

@@ -10,14 +10,15 @@ import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recover
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
-import { becomeFollower } from './follower.ts';
-import type { ReportRequested } from './inputs.ts';
+import { becomeFollower, resetLog } from './follower.ts';
+import type { ManifestClaimed, ReportRequested } from './inputs.ts';
 import { adoptCommitted, advance, becomeLeader, stepDown } from './leader.ts';
 import { electionReportLimit } from './leadership-transfer.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { forgetRemovedFollowers } from './progress.ts';
 import { maybePropose } from './proposals.ts';
 import type { PartitionState } from './state.ts';
+import { continuesUploaded, mustCheckUploaded } from './uploaded-log.ts';
 
 /**
  * Applies metadata: switches role if the leader or its epoch changed, otherwise updates the ISR.
@@ -79,9 +80,26 @@ export function onStop(state: PartitionState, effects: Effect[]): void {
   state.role = { kind: 'stopped', why: 'stop' };
 }
 
-/** True if the replica was elected during a truncation and will lead once that is durable. */
+/** True if the replica was elected, and will lead once it has truncated or checked its log. */
 export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionState): boolean {
   return role.kind === 'electing' && metadata?.leader === self && role.epoch > forfeitedEpoch;
+}
+
+/**
+ * Leads if the log continues the uploaded records. Otherwise restarts it, empty, at their end, after
+ * which the driver repeats this input.
+ */
+export function onManifestClaimed(
+  state: PartitionState,
+  { leaderEpoch, uploaded }: ManifestClaimed,
+  effects: Effect[],
+): void {
+  const { log, metadata } = state;
+  if (metadata?.leaderEpoch !== leaderEpoch || !waitsToLead(state) || log.isTruncating) return;
+  if (continuesUploaded(log, uploaded)) return becomeLeader(state, metadata, effects);
+  const offsets = { leaderEpoch, logEnd: log.end, uploadedEnd: uploaded.endOffset };
+  effects.push({ kind: 'event', event: { event: 'log-restarted-from-bucket', ...offsets } });
+  resetLog(state, uploaded.endOffset, effects);
 }
 
 /** Fails pending requests and closes the streams of the current role (rule B1.11). */
@@ -97,9 +115,10 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
   leaveRole(state, effects);
   if (metadata.leader !== state.self) return becomeFollower(state, metadata.leader, effects);
   if (epoch > state.forfeitedEpoch) {
-    if (!state.log.isTruncating) return becomeLeader(state, metadata, effects);
-    // The files still hold the truncated records. Leading now would send them to followers and
-    // start the epoch after them (rule B2.8).
+    if (!state.log.isTruncating && !mustCheckUploaded(state, metadata))
+      return becomeLeader(state, metadata, effects);
+    // During a truncation, the files still hold the removed records. Leading now would send them to
+    // followers and start the epoch after them (rule B2.8).
     state.role = { kind: 'electing', epoch };
     return;
   }

@@ -28,7 +28,7 @@ import {
 } from './local-log.ts';
 import { onProduce } from './produce.ts';
 import { onFollowerClosed, onFollowerOpened, onFollowerReported } from './progress.ts';
-import { onMetadata, onReportRequested, onStop } from './roles.ts';
+import { onManifestClaimed, onMetadata, onReportRequested, onStop } from './roles.ts';
 import type { PartitionState } from './state.ts';
 
 /** A replica's initial state, recovered from disk or empty. */
@@ -111,6 +111,8 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
       return onLogStartMoved(state, input, effects);
     case 'log-failed':
       return onLogFailed(state, input, effects);
+    case 'manifest-claimed':
+      return onManifestClaimed(state, input, effects);
     case 'verified-epoch-persisted':
       return onVerifiedEpochPersisted(state, input, effects);
     case 'follower-opened':

@@ -26,6 +26,7 @@ import type {
   LinkStreamHandlers,
 } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import { decodeProducers } from '../../storage/log-metadata.ts';
 import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
 import type { Replica } from '../replica.ts';
 
@@ -181,6 +182,7 @@ export class ReplicaReceiver {
         continue;
       }
       this.#options.onOpenAccepted();
+      if (wire.answer?.kind === 'start') seedProducers(slot.replica, wire.answer.value.producers);
       slot.replica.step({ kind: 'open-responded', stream, leaderEpoch, response });
     }
     const backlogged = this.#appendBatches(frame, payload);
@@ -329,6 +331,12 @@ class LogStartFollower {
     const { role } = this.#replica.state;
     return role.kind === 'follower' && role.stream === next?.stream ? next : undefined;
   }
+}
+
+function seedProducers({ log }: Replica, encoded: Uint8Array | undefined): void {
+  // Copied, because the snapshot would otherwise retain the whole frame.
+  const snapshot = encoded && decodeProducers(Buffer.from(encoded));
+  if (snapshot !== undefined) log.seedProducers(snapshot);
 }
 
 /** Returns undefined for a response that this version does not understand. */

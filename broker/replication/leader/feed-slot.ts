@@ -22,6 +22,7 @@ import {
 import { Queue } from '../../../proto/model/queue.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
+import { encodeProducers } from '../../storage/log-metadata.ts';
 import { baseOffsetOf } from '../batch-offsets.ts';
 import type { LogSubscriber, Replica } from '../replica.ts';
 import type { ReplicaLog } from '../replica-log.ts';
@@ -47,6 +48,8 @@ export class FeedSlot implements LogSubscriber {
   readonly brokerEpoch: BrokerEpoch;
   readonly #feed: SlotFeed;
   #isStarted = false;
+  /** Whether the follower's log had no records when it opened the slot. */
+  #isFollowerEmpty = false;
   #epoch: LeaderEpoch = leaderEpoch(0);
   /** The base offset of the first batch to send, which may lie below the log start offset. */
   #firstBatchOffset: Offset | undefined;
@@ -129,6 +132,7 @@ export class FeedSlot implements LogSubscriber {
   /** Passes the follower's open request to the core. `base` comes from `findFirstBatch`. */
   open(request: OpenReplica, base: Offset | undefined): void {
     this.#firstBatchOffset = base;
+    this.#isFollowerEmpty = request.lastEpoch === undefined;
     this.replica.step({
       kind: 'follower-opened',
       follower: this.#feed.follower,
@@ -140,6 +144,17 @@ export class FeedSlot implements LogSubscriber {
       logEnd: request.logEnd,
       ...(base === undefined ? {} : { base }),
     });
+  }
+
+  /**
+   * The producer state for an empty follower of a tiered topic. The batches below `from` are still
+   * readable, so as the next leader it must recognize their retries although it never copies them.
+   */
+  producersBelow(from: Offset): Buffer | undefined {
+    const { log } = this.replica;
+    const isNeeded = this.#isFollowerEmpty && log.remote !== undefined && from > 0;
+    const snapshot = isNeeded ? log.producersBelow(from) : undefined;
+    return snapshot && encodeProducers(snapshot);
   }
 
   start(from: Offset, epoch: LeaderEpoch, throttledBelow: Offset): void {
@@ -221,10 +236,10 @@ export class FeedSlot implements LogSubscriber {
     const from = this.#nextOffset;
     this.#fetched = undefined;
     if (from >= log.startOffset)
-      return fetched ?? log.borrow(from, { maxBytes, below: log.endOffset });
+      return fetched ?? log.borrowLocal(from, { maxBytes, below: log.endOffset });
     // Below the log start offset, only the batch that contains it can still be sent.
     if (from !== this.#firstBatchOffset) return undefined;
-    const read = fetched ?? log.borrow(log.startOffset, { maxBytes, below: log.endOffset });
+    const read = fetched ?? log.borrowLocal(log.startOffset, { maxBytes, below: log.endOffset });
     if (read instanceof Promise) return read;
     const first = read.buffers[0];
     return first !== undefined && baseOffsetOf(first) === from ? read : undefined;

@@ -80,7 +80,7 @@ export class FollowerFeed implements SlotFeed {
       slot: slot.number,
       stream,
       leaderEpoch,
-      answer: encodeOpenResponse(effect.response),
+      answer: encodeOpenResponse(effect.response, slot),
     });
     if (effect.response.kind === 'start') {
       const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
@@ -187,8 +187,9 @@ export class FollowerFeed implements SlotFeed {
       const frame = new FeedFrame();
       // Batches must not overtake the response that starts their stream, so add them only if all
       // responses fit. Filling the frame can itself add rejections.
-      if (this.#responses.length < limits.maxLinkFrameEntries) this.#fillFrame(frame);
-      const responses = this.#responses.splice(0, limits.maxLinkFrameEntries);
+      const capacity = responsesPerFrame(this.#responses);
+      if (this.#responses.length < capacity) this.#fillFrame(frame);
+      const responses = this.#responses.splice(0, capacity);
       if (responses.length === 0 && frame.isEmpty) return;
       const { retainedBytes, fetchedBytes } = frame;
       this.#retainedBytes += retainedBytes;
@@ -339,12 +340,20 @@ class FeedFrame {
 
 type WireOpenResponse = LeaderFrame['opened'][number];
 
+/** A producer snapshot ends its frame, because several could exceed the header's size limit. */
+function responsesPerFrame(responses: readonly WireOpenResponse[]): number {
+  const index = responses.findIndex(
+    ({ answer }) => answer?.kind === 'start' && answer.value.producers !== undefined,
+  );
+  return Math.min(index < 0 ? Infinity : index + 1, limits.maxLinkFrameEntries);
+}
+
 /** A rejection that makes the follower reopen the partition, here or at a new leader. */
 function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): WireOpenResponse {
   return { slot, stream, leaderEpoch, answer: { kind: 'refused', value: 'NOT_LEADER' } };
 }
 
-function encodeOpenResponse(response: OpenResponse): WireOpenResponse['answer'] {
+function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['answer'] {
   switch (response.kind) {
     case 'start':
       return {
@@ -354,6 +363,7 @@ function encodeOpenResponse(response: OpenResponse): WireOpenResponse['answer'] 
           highWatermark: response.watermark,
           from: response.from,
           logStart: response.logStart,
+          producers: slot.producersBelow(response.from),
         },
       };
     case 'diverged':

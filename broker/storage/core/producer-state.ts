@@ -126,6 +126,10 @@ export class ProducerState {
     return this.#transactions;
   }
 
+  get isEmpty(): boolean {
+    return this.#count + this.#inTransaction.size === 0;
+  }
+
   /** The producer's latest epoch, unless it is unknown or has expired. */
   epochOf(producerId: number): number | undefined {
     return this.#findUnexpired(producerId)?.epoch;
@@ -218,6 +222,19 @@ export class ProducerState {
       producers: this.#packUnexpired(),
       transactions: this.#transactions?.snapshot(),
       hasForgotten: this.#hasForgotten,
+    };
+  }
+
+  /** A snapshot of only the remembered batches below `endOffset`, for the most recent producers. */
+  snapshotBelow(endOffset: number, maxProducers: number): ProducerSnapshot {
+    const entries = Array.from(unpackProducers(this.#packUnexpired()), (entry) => ({
+      ...entry,
+      batches: entry.batches.filter(({ lastOffset }) => lastOffset < endOffset),
+    })).filter(({ batches }) => batches.length > 0);
+    return {
+      endOffset,
+      largestTimestamp: this.#largestTimestamp,
+      producers: packProducers(entries.slice(-maxProducers)),
     };
   }
 

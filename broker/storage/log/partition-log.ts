@@ -31,7 +31,12 @@ import {
 } from '../core/epoch-history.ts';
 import { retentionStart } from '../core/log-policies.ts';
 import { noProducers } from '../core/packed-producers.ts';
-import { type ProducerBatch, ProducerState, type SequenceVerdict } from '../core/producer-state.ts';
+import {
+  type ProducerBatch,
+  type ProducerSnapshot,
+  ProducerState,
+  type SequenceVerdict,
+} from '../core/producer-state.ts';
 import type { LogConfig } from '../log-config.ts';
 import { type LogContext, logFolderPath } from '../log-context.ts';
 import type { LogKey } from '../log-key.ts';
@@ -311,9 +316,25 @@ export class PartitionLog {
   }
 
   /** Undefined while producer state is being rebuilt. */
-  get producers(): Pick<ProducerState, 'epochOf' | 'describe'> | undefined {
+  get producers(): Pick<ProducerState, 'epochOf' | 'describe' | 'snapshotBelow'> | undefined {
     this.#scheduleCheckpoint(this);
     return this.#loadProducers();
+  }
+
+  /**
+   * Gives an empty log that knows no producers the state of the batches before its start. Does nothing
+   * for any other log, or if the snapshot ends at another offset.
+   */
+  seedProducers(snapshot: ProducerSnapshot): void {
+    const { endOffset } = snapshot;
+    const isEmpty = this.logStartOffset === endOffset && this.#logEndOffset === endOffset;
+    if (!isEmpty || this.#isClosed || this.#loadProducers()?.isEmpty !== true) return;
+    this.#setProducers(new ProducerState(producerSettings(this.#context, this.#config), snapshot));
+    this.markChanged();
+    // `saveMetadata` itself reports a failure as fatal.
+    this.saveMetadata(new LogChanges().producers(this.key, snapshot, endOffset)).catch(
+      () => undefined,
+    );
   }
 
   /**
@@ -747,8 +768,11 @@ export class PartitionLog {
     }
   }
 
-  /** Deletes expired segments below the last stable offset and returns the log start offset. */
-  applyRetention(): Promise<Offset> {
+  /**
+   * Deletes expired segments below the last stable offset and, in a tiered log, below `uploadedEnd`.
+   * Returns the log start offset.
+   */
+  applyRetention(uploadedEnd = 0): Promise<Offset> {
     return this.runOperation(async () => {
       const { fs } = this.#context;
       const nowMs = this.#context.expiryTime();
@@ -756,7 +780,10 @@ export class PartitionLog {
       const segments = await this.#loadForRead();
       const start = retentionStart(config, {
         segments: await describeForRetention(fs, segments, config.retentionMs, nowMs),
-        highWatermark: this.transactions.lastStableOffset ?? this.logStartOffset,
+        highWatermark: Math.min(
+          this.transactions.lastStableOffset ?? this.logStartOffset,
+          config.isTiered ? uploadedEnd : Infinity,
+        ),
         logStartOffset: this.logStartOffset,
         nowMs,
       });

@@ -180,7 +180,7 @@ function encodeFile(content: CheckedContent): Buffer {
 }
 
 /** Recomputes a trailing CRC. */
-function repairTrailingCrc(input: Buffer): Buffer {
+export function repairTrailingCrc(input: Buffer): Buffer {
   if (input.length < 4) return input;
   const end = input.length - 4;
   const repaired = Buffer.from(input);

@@ -74,8 +74,8 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/log/partition-log.ts',
-        find: 'nowMs), highWatermark: this.transactions.lastStableOffset ?? this.logStartOffset',
-        replace: 'nowMs), highWatermark: this.#logEndOffset',
+        find: 'Math.min(this.transactions.lastStableOffset ?? this.logStartOffset',
+        replace: 'Math.min(this.#logEndOffset',
       },
       {
         file: 'broker/storage/log/partition-log.ts',

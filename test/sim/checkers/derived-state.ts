@@ -39,6 +39,10 @@ export class DerivedStateChecker<Batch extends ScannedBatch = BatchHeader> {
           `${where}: epoch ${epoch} begins at ${start}, not at ${known?.startOffset}`,
         );
     }
+    this.expectSameProducers(where, derived);
+  }
+
+  expectSameProducers(where: string, derived: DerivedState<Batch>): void {
     for (const [producer, header] of this.#newest) {
       const verdict = derived.checkSequence(header);
       if (verdict?.kind !== 'duplicate' || verdict.baseOffset !== header.baseOffset)

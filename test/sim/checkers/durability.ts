@@ -2,7 +2,7 @@
 
 import type { Acks } from '../../../proto/model/acks.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { type BatchHeader, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { Violation, type World } from '../world.ts';
 import { LossTracker, reachedEpoch } from './losses.ts';
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from './replica-watch.ts';
@@ -68,6 +68,16 @@ export class CommittedRecordsChecker implements ReplicaChecker {
     return this.#partitions.get(partitionKey)?.watermark ?? 0;
   }
 
+  /** Whether the batch was below a high watermark and, if its offset has been compared, is the same. */
+  isCommitted(partitionKey: string, header: BatchHeader): boolean {
+    const { watermark, batches } = this.#partition(partitionKey);
+    const known = batches.get(header.baseOffset);
+    return (
+      header.lastOffset < watermark &&
+      (known === undefined || known.fingerprint === fingerprintOf(header))
+    );
+  }
+
   changed({ replica, before }: ReplicaChange): void {
     const known = this.#partition(replica.partitionKey);
     const { role, end, node, partitionKey, driver } = replica;
@@ -127,7 +137,7 @@ export class CommittedRecordsChecker implements ReplicaChecker {
         if (next > Math.min(to, this.#losses.lostFrom(replica.partitionKey, replica.epoch)))
           continue;
         const { baseOffset } = header;
-        const fingerprint = `${header.crc} epoch ${header.leaderEpoch}`;
+        const fingerprint = fingerprintOf(header);
         const committed = known.batches.get(baseOffset);
         if (committed === undefined && baseOffset === known.end) {
           known.batches.set(baseOffset, { baseOffset, endOffset: next, fingerprint });
@@ -172,6 +182,10 @@ export class CommittedRecordsChecker implements ReplicaChecker {
     }
     return known;
   }
+}
+
+function fingerprintOf({ crc, leaderEpoch }: BatchHeader): string {
+  return `${crc} epoch ${leaderEpoch}`;
 }
 
 interface AcknowledgedPartition {

@@ -64,8 +64,12 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
         ),
         readMs,
       );
-      logs.push({ node, found, start: driver.log.startOffset });
-      if (!isHalted && !topic.settings.compacts)
+      logs.push({ node, found, start: driver.logStartOffset });
+      if (driver.logStartOffset < driver.localStartOffset) {
+        cluster.world.reach('replica audited through the bucket');
+        if (!isHalted)
+          derived.expectSameProducers(`node ${node} ${partitionKey}`, derivedState(driver));
+      } else if (!isHalted && !topic.settings.compacts)
         derived.expectSame(
           `node ${node} ${partitionKey}`,
           derivedState(driver),
@@ -130,7 +134,8 @@ async function readRecords(
   derived: DerivedStateChecker,
 ): Promise<readonly KeyedRecord[]> {
   const found: KeyedRecord[] = [];
-  for (let at = driver.log.startOffset; at < below; ) {
+  if (driver.log.remote !== undefined) await driver.log.remote.refresh();
+  for (let at = driver.logStartOffset; at < below; ) {
     const batches = await driver.log.read(at, { maxBytes: 4_000_000, below });
     const before = at;
     for (const bytes of batches) at = decodeBatches(bytes, found, derived);

@@ -10,6 +10,7 @@ import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
@@ -34,11 +35,14 @@ export class SimCluster {
   readonly swarm: ClusterSwarm;
   readonly nodes: readonly SimNode[];
   readonly rpc: MemoryRpcNetwork;
+  /** The nodes use it only if the swarm has `tiering`. */
+  readonly bucket: MemoryBucket;
   readonly #clientClocks = new Map<string, VirtualClock>();
 
   constructor(world: World, swarm: ClusterSwarm) {
     this.world = world;
     this.swarm = swarm;
+    this.bucket = new MemoryBucket(world.time.clock);
     const delays = world.random.fork('rpc');
     const { latencyMs, jitterMs } = swarm;
     world.network.setDefaultDelay({ latencyMs, jitterMs });
@@ -59,8 +63,10 @@ export class SimCluster {
         id: index + 1,
         flushMs: swarm.flushMs,
         crashMode: swarm.crashMode,
+        bucket: swarm.tiering && this.bucket,
         bounds: {
           logLimits: swarm.bounds ?? {},
+          tieringLimits: swarm.tiering,
           snapshots: swarm.snapshots ?? snapshotSizes,
           metadataHistoryBytes: swarm.metadataHistoryBytes,
           maxProducerEpoch: swarm.transactions?.maxProducerEpoch,

@@ -11,6 +11,7 @@ import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
@@ -26,6 +27,7 @@ export interface SimNodeOptions {
   /** Latency of a file or key-value store flush. */
   readonly flushMs: number;
   readonly crashMode: 'prefix' | 'random';
+  readonly bucket?: MemoryBucket | undefined;
   /** Overrides of the product's internal limits. */
   readonly bounds?: Partial<Machine>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
@@ -295,6 +297,7 @@ export class SimNode {
       random,
       fileSystem: this.disk.mount(clock),
       keyValue: this.storage.mount(clock),
+      objectStore: this.#options.bucket?.mount(clock),
       logger,
       network: this.#world.network.of(this.id),
       createRpcServer: () => this.#rpc.host(this.host, clock, logger).createServer(),

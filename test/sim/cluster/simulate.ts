@@ -15,6 +15,7 @@ import { SimAcls } from './variants/acls.ts';
 import { forgetAndRecover } from './variants/forgetting.ts';
 import { SimLocks } from './variants/locks.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './variants/lost-quorum.ts';
+import { SimTiering } from './variants/tiered.ts';
 import { UncleanOperator } from './variants/unclean.ts';
 import { type Variant, variantNames, variants } from './variants/variants.ts';
 
@@ -43,7 +44,9 @@ export async function simulateCluster(
   const swarm = reduceSwarm(drawWithVariants(world, options.variants ?? []), reduction);
   world.note(JSON.stringify(swarm));
   const cluster = new SimCluster(world, swarm);
-  const clients = new ClusterClients(cluster, swarm, watchCluster(cluster, swarm));
+  const checkers = watchCluster(cluster, swarm);
+  const clients = new ClusterClients(cluster, swarm, checkers);
+  const tiering = swarm.tiering && new SimTiering(cluster, checkers.committed);
   let violation: string | undefined;
   try {
     for (const node of cluster.nodes) node.start();
@@ -58,6 +61,7 @@ export async function simulateCluster(
     if (unclean === undefined) await world.time.advance(faultsMs(swarm));
     else await world.time.complete(unclean.run(), uncleanMs);
     faults.heal();
+    tiering?.heal();
     acls?.stop();
     locks?.stop();
     void unclean?.electWhereHalted();
@@ -71,6 +75,7 @@ export async function simulateCluster(
     const hadIncompleteShutdown =
       world.reached.has('shutdown-timed-out') || world.reached.has('shutdown-without-controller');
     if (swarm.isOnlyDelayed && !hadIncompleteShutdown) clients.ledger.guaranteeAllLevels();
+    if (tiering !== undefined) await tiering.settle();
     await auditReplicas(cluster, clients);
     if (locks !== undefined) await locks.audit();
     if (seed % stabilityCheckEvery === 0 && !world.reached.has(halted)) await expectStable(cluster);

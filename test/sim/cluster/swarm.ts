@@ -5,6 +5,7 @@
  */
 
 import type { LogLimits } from '../../../broker/storage/log-config.ts';
+import type { TieringLimits } from '../../../broker/tiering/tiering-context.ts';
 import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
@@ -124,6 +125,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly unclean?: UncleanPlan;
   readonly transactions?: TransactionsPlan;
   readonly coordinators?: CoordinatorsPlan;
+  /** Gives the nodes a bucket, and overrides these limits. */
+  readonly tiering?: Partial<TieringLimits>;
   /** Records are deleted during the run, so log start offsets may differ between replicas. */
   readonly deletesRecords?: boolean;
   /** ACLs are enforced, and those of one tenant keep changing. */

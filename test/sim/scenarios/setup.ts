@@ -23,6 +23,7 @@ export function createCluster(
       | 'partitionsAtOnce'
       | 'bounds'
       | 'settings'
+      | 'tiering'
       | 'hasRacks'
     >
   >,

@@ -313,6 +313,11 @@ export function decideAlterTopic(
   if (evidence === undefined) return decided(undefined);
   const { topicId } = topic;
   const settings = readTopicSettings(config);
+  if (topic.settings.isTiered && !settings.isTiered)
+    return rejected(
+      'INVALID_CONFIG',
+      `topic "${topic.name}" must keep remote.storage.enable=true and cleanup.policy=delete, because its older records may be only in remote storage; copy it to a new topic instead`,
+    );
   const records = [record('topicConfigChanged', { topicId, config })];
   const events: EventDraft[] = [
     { kind: 'topic-altered', subject: request.name, reason: 'admin request', evidence },

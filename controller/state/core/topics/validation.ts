@@ -18,7 +18,12 @@ import type { NodeId } from '../../../../proto/model/ids.ts';
 import { findSettingConflict } from '../../../../proto/model/kafka-settings.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { formatSettingError } from '../../../../proto/model/setting.ts';
-import { isLevelOneSetting, validateTopicSetting } from '../../../../proto/model/topic-settings.ts';
+import {
+  findRetentionConflict,
+  isLevelOneSetting,
+  readTopicSettings,
+  validateTopicSetting,
+} from '../../../../proto/model/topic-settings.ts';
 import { type Rejection, rejected } from '../decision.ts';
 import { remainingBrokers } from './placement.ts';
 
@@ -184,7 +189,7 @@ export function validateConfig(
       'INVALID_CONFIG',
       `the settings take ${bytes} bytes; expected at most ${maxBytes}`,
     );
-  const conflict = findSettingConflict(config);
+  const conflict = findSettingConflict(config) ?? findRetentionConflict(readTopicSettings(config));
   if (conflict !== undefined) return rejected('INVALID_CONFIG', conflict);
   for (const name of ['min.insync.replicas', 'semi.sync.replicas']) {
     const value = config.get(name);

@@ -804,6 +804,8 @@ export interface DescribeClusterResponse {
   readonly underMinIsrPartitions: number;
   /** The responding broker is out of disk space and rejects writes, including reassigned replicas. */
   readonly isDiskFull: boolean;
+  /** The number of partitions that the responding broker fails to upload to remote storage, if any. */
+  readonly failingUploads?: number | undefined;
   /** Partitions with two replicas on one machine, because a broker has changed its machine. */
   readonly colocatedPartitions: number;
 }
@@ -822,6 +824,7 @@ export const DescribeClusterResponse = {
     if (message.underReplicatedPartitions !== 0) writer.uint32(80).uint32(message.underReplicatedPartitions);
     if (message.underMinIsrPartitions !== 0) writer.uint32(88).uint32(message.underMinIsrPartitions);
     if (message.isDiskFull) writer.uint32(96).bool(message.isDiskFull);
+    if (message.failingUploads !== undefined) writer.uint32(184).uint32(message.failingUploads);
     if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
     return writer;
   },
@@ -841,6 +844,7 @@ export const DescribeClusterResponse = {
     let underReplicatedPartitions_: number = 0;
     let underMinIsrPartitions_: number = 0;
     let isDiskFull_: boolean = false;
+    let failingUploads_: number | undefined = undefined;
     let colocatedPartitions_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -857,12 +861,13 @@ export const DescribeClusterResponse = {
         case 80: underReplicatedPartitions_ = reader.uint32(); break;
         case 88: underMinIsrPartitions_ = reader.uint32(); break;
         case 96: isDiskFull_ = reader.bool(); break;
+        case 184: failingUploads_ = reader.uint32(); break;
         case 232: colocatedPartitions_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, colocatedPartitions: colocatedPartitions_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
@@ -1227,7 +1232,10 @@ export interface LogDescription {
   readonly logStart: Offset;
   /** Absent on a follower, and on a new leader that has not established it yet. */
   readonly highWatermark?: Offset | undefined;
+  /** The size on the broker's disk. */
   readonly sizeBytes: number;
+  /** Present on the leader of a tiered partition, once it has reached the bucket. */
+  readonly remote?: RemoteLogDescription | undefined;
 }
 
 export const LogDescription = {
@@ -1236,6 +1244,7 @@ export const LogDescription = {
     if (message.logStart !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logStart);
     if (message.highWatermark !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.highWatermark);
     if (message.sizeBytes !== 0) writeVarint64(writer.uint32(32), 'uint64', message.sizeBytes);
+    if (message.remote !== undefined) RemoteLogDescription.write(message.remote, writer.uint32(42).fork()).ldelim();
     return writer;
   },
   encode(message: LogDescription): readonly Uint8Array[] {
@@ -1246,6 +1255,7 @@ export const LogDescription = {
     let logStart_: Offset = 0 as Offset;
     let highWatermark_: Offset | undefined = undefined;
     let sizeBytes_: number = 0;
+    let remote_: RemoteLogDescription | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1253,14 +1263,60 @@ export const LogDescription = {
         case 16: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
         case 24: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
         case 32: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
+        case 42: remote_ = RemoteLogDescription.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, logStart: logStart_, highWatermark: highWatermark_, sizeBytes: sizeBytes_ };
+    return { partition: partition_, logStart: logStart_, highWatermark: highWatermark_, sizeBytes: sizeBytes_, remote: remote_ };
   },
   decode(bytes: Uint8Array): LogDescription {
     return decodeMessage('LogDescription', bytes, (reader) => LogDescription.read(reader, reader.len));
+  },
+};
+
+export interface RemoteLogDescription {
+  /** The size of the uploaded records, including those that are still on the brokers too. */
+  readonly sizeBytes: number;
+  /** Records below this offset are read from the bucket. */
+  readonly localStart: Offset;
+  /** The exclusive end of the uploaded records. */
+  readonly uploadedEnd: Offset;
+  /** How long the oldest committed record has been waiting for its upload. */
+  readonly uploadLagMs: number;
+}
+
+export const RemoteLogDescription = {
+  write(message: RemoteLogDescription, writer: Writer): Writer {
+    if (message.sizeBytes !== 0) writeVarint64(writer.uint32(8), 'uint64', message.sizeBytes);
+    if (message.localStart !== 0) writeVarint64(writer.uint32(16), 'uint64', message.localStart);
+    if (message.uploadedEnd !== 0) writeVarint64(writer.uint32(24), 'uint64', message.uploadedEnd);
+    if (message.uploadLagMs !== 0) writeVarint64(writer.uint32(32), 'uint64', message.uploadLagMs);
+    return writer;
+  },
+  encode(message: RemoteLogDescription): readonly Uint8Array[] {
+    return [RemoteLogDescription.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RemoteLogDescription {
+    let sizeBytes_: number = 0;
+    let localStart_: Offset = 0 as Offset;
+    let uploadedEnd_: Offset = 0 as Offset;
+    let uploadLagMs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
+        case 16: localStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'local_start'), 'local_start'); break;
+        case 24: uploadedEnd_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'uploaded_end'), 'uploaded_end'); break;
+        case 32: uploadLagMs_ = readVarint64(reader, 'uint64', 'upload_lag_ms'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { sizeBytes: sizeBytes_, localStart: localStart_, uploadedEnd: uploadedEnd_, uploadLagMs: uploadLagMs_ };
+  },
+  decode(bytes: Uint8Array): RemoteLogDescription {
+    return decodeMessage('RemoteLogDescription', bytes, (reader) => RemoteLogDescription.read(reader, reader.len));
   },
 };
 

@@ -10,6 +10,7 @@ import { withLocks } from './locks.ts';
 import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
 import { skippingChanges } from './skipping.ts';
+import { tieredGoals, withTiering } from './tiered.ts';
 import { withTransactions } from './transactions.ts';
 import { uncleanElections } from './unclean.ts';
 
@@ -86,6 +87,11 @@ export const variants = {
     description: 'keep changing the ACLs of a tenant that probes every broker',
     reshape: (swarm) => ({ ...swarm, usesAcls: true }),
     goals: aclGoals,
+  },
+  tiered: {
+    description: 'tier the topics to a faulty bucket, and change leaders during uploads',
+    reshape: (swarm, random) => withTiering(swarm, random.fork('tiered')),
+    goals: tieredGoals,
   },
 } as const satisfies Record<string, VariantDefinition>;
 

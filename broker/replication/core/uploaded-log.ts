@@ -1,0 +1,80 @@
+/**
+ * Relates a replica's log to the records that tiered storage has uploaded. In the rest of the core,
+ * the log start offset is the local one, so a new replica copies only the local records.
+ *
+ * Only committed records are uploaded, so a cleanly elected leader has them all and never waits for
+ * the bucket. After an unclean election, a lost quorum or a restore, the bucket may hold more
+ * records than the winner, or different ones. The bucket then prevails.
+ */
+
+import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
+import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { type EpochHistory, epochAt, latestEpoch } from '../../storage/core/epoch-history.ts';
+import type { PartitionMetadata } from './metadata.ts';
+import { decideRead, type ReadRequest, type ReadVerdict } from './reading.ts';
+import type { PartitionState } from './state.ts';
+
+export interface UploadedLog {
+  readonly startOffset: Offset;
+  readonly endOffset: Offset;
+  readonly epochs: EpochHistory;
+}
+
+/**
+ * Whether an elected replica must compare its log with the bucket before it leads. One that has
+ * verified an epoch since the loss has followed a leader that did so.
+ */
+export function mustCheckUploaded(
+  { verifiedEpoch }: PartitionState,
+  { settings, uncleanEpoch, leaderEpoch }: PartitionMetadata,
+): boolean {
+  return (
+    settings.isTiered === true &&
+    (predatesUncleanElection(verifiedEpoch, uncleanEpoch) ||
+      epochsSpanQuorumRecovery(verifiedEpoch, leaderEpoch))
+  );
+}
+
+/** Whether the log reaches the end of the uploaded records, and belongs to the same history. */
+export function continuesUploaded(
+  log: Pick<PartitionState['log'], 'start' | 'end' | 'history'>,
+  { endOffset, epochs }: UploadedLog,
+): boolean {
+  if (log.end < endOffset) return false;
+  // A replica deletes local records only where they match the uploaded ones.
+  if (log.start >= endOffset || epochs.length === 0) return true;
+  return epochAt(log.history, offset(endOffset - 1)) === latestEpoch(epochs);
+}
+
+/** Decides a read below the local log start offset. */
+export function decideRemoteRead(
+  state: PartitionState,
+  uploaded: UploadedLog | undefined,
+  request: ReadRequest,
+): ReadVerdict {
+  const { token } = request;
+  // A follower's manifest may end before its log starts. A token in between is committed, but its
+  // epoch may be in neither history, which would look like a loss.
+  const isInGap =
+    token !== undefined &&
+    token.offset > (uploaded?.endOffset ?? 0) &&
+    token.offset <= state.log.start;
+  return decideRead(
+    withUploaded(state, uploaded),
+    isInGap ? { ...request, token: undefined } : request,
+  );
+}
+
+/** A copy of the state whose log includes the uploaded records, for deciding reads. */
+export function withUploaded(
+  state: PartitionState,
+  uploaded: UploadedLog | undefined,
+): PartitionState {
+  const { log } = state;
+  if (uploaded === undefined || uploaded.startOffset >= log.start) return state;
+  const older = uploaded.epochs.filter(({ startOffset }) => startOffset < log.start);
+  const newer = log.history.filter(({ epoch }) => epoch > (latestEpoch(older) ?? -1));
+  const history = [...older, ...newer];
+  return { ...state, log: { ...log, start: uploaded.startOffset, history } };
+}

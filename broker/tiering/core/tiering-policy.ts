@@ -1,0 +1,105 @@
+/** Decides what a leader uploads next, and what may be deleted from the disks and the bucket. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
+import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import type { TopicSettings } from '../../../proto/model/topic-settings.ts';
+import { type EpochHistory, epochAt } from '../../storage/core/epoch-history.ts';
+
+export interface UploadInput {
+  readonly localStart: Offset;
+  /** The last stable offset. Only committed records of decided transactions are uploaded. */
+  readonly stableEnd: Offset;
+  /** The offset below which records have expired, or a client wants them deleted. */
+  readonly deleteBefore: number;
+  /** Whether the waiting records fill an object, or have waited for the upload interval. */
+  readonly isUploadDue: boolean;
+  readonly objectsPerPage: number;
+}
+
+export type UploadStep =
+  | { readonly kind: 'upload' | 'raise-start' | 'delete-local' | 'skip'; readonly to: Offset }
+  | { readonly kind: 'write-page' };
+
+/** The leader's next step, or undefined if it has nothing to do. */
+export function nextUploadStep(manifest: Manifest, input: UploadInput): UploadStep | undefined {
+  const { startOffset, endOffset } = manifest;
+  const { localStart, stableEnd, deleteBefore } = input;
+  // Before the topic was tiered, retention may have gone further here than on the first uploader.
+  if (localStart > endOffset) return { kind: 'skip', to: localStart };
+  const start = offset(Math.min(deleteBefore, endOffset));
+  if (start > startOffset) return { kind: 'raise-start', to: start };
+  if (localStart < startOffset && startOffset <= stableEnd)
+    return { kind: 'delete-local', to: startOffset };
+  if (manifest.objects.length > input.objectsPerPage) return { kind: 'write-page' };
+  // Even records to be deleted are uploaded first, so that the manifest always ends between batches.
+  const isDue = input.isUploadDue || deleteBefore > endOffset;
+  return isDue && stableEnd > endOffset ? { kind: 'upload', to: stableEnd } : undefined;
+}
+
+/**
+ * The offset below which a replica may delete its local records (S37). A replica from a history
+ * that an unclean election has lost keeps them: its epochs are the only evidence that it diverges.
+ */
+export function deletableEnd(
+  manifest: Manifest,
+  history: EpochHistory,
+  highWatermark: Offset,
+): number {
+  const end = Math.min(manifest.endOffset, highWatermark);
+  if (end === 0) return 0;
+  const uploadedEpoch = epochAt(manifest.epochs, offset(end - 1));
+  return uploadedEpoch === undefined || uploadedEpoch === epochAt(history, offset(end - 1))
+    ? end
+    : 0;
+}
+
+/**
+ * The end of the expired objects among `oldest`, or 0. `totalBytes` is the size of the partition,
+ * counting each record once. An object without timestamps ages from its upload.
+ */
+export function expiredEnd(
+  oldest: readonly Extent[],
+  {
+    retentionMs = Infinity,
+    retentionBytes = Infinity,
+  }: Pick<TopicSettings, 'retentionMs' | 'retentionBytes'>,
+  { totalBytes, nowMs }: { readonly totalBytes: number; readonly nowMs: number },
+): number {
+  let end = 0;
+  let remainingBytes = totalBytes;
+  for (const { endOffset, bytes, maxTimestamp, uploadedAtMs } of oldest) {
+    remainingBytes -= bytes;
+    const ageMs = nowMs - (maxTimestamp < 0 ? uploadedAtMs : maxTimestamp);
+    if (ageMs <= retentionMs && remainingBytes < retentionBytes) break;
+    end = endOffset;
+  }
+  return end;
+}
+
+/**
+ * Whether an object that `manifest` does not list can never be listed (S39). This holds however old
+ * the manifest is, so neither a clock nor a deposed leader can cause a wrong deletion.
+ */
+export function isAbandoned(objectSequence: number, manifest: Manifest): boolean {
+  return objectSequence <= manifest.sequence;
+}
+
+/**
+ * Whether the image proves that the topic's deletion was committed (rule 6.14). A topic is also
+ * absent from another cluster's image, from an older one, and perhaps after a quorum recovery.
+ */
+export function isTopicDeleted(
+  topicId: TopicId,
+  manifest: Manifest,
+  image: MetadataImage,
+): boolean {
+  return (
+    !image.topics.has(topicId) &&
+    image.clusterId === manifest.clusterId &&
+    image.revision > manifest.revision &&
+    !spansQuorumRecovery(manifest, image)
+  );
+}

@@ -1,0 +1,195 @@
+/**
+ * The remote part of one replica. It keeps a copy of the manifest for reads and local retention,
+ * and runs an `Uploader` while the replica is the elected leader.
+ *
+ * A leader's copy is current because it writes the manifest. Other replicas load theirs on demand.
+ */
+import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
+import { PartitionDriver } from '../replication/partition-driver.ts';
+import type {
+  ReadRange,
+  RemoteTier,
+  TimedBatch,
+  UploadStatus,
+} from '../replication/remote-tier.ts';
+import type { CommittedRead } from '../storage/log/log-transactions.ts';
+import { manifestBytes } from './core/manifest.ts';
+import { deletableEnd } from './core/tiering-policy.ts';
+import { whenDownloaded } from './download-cache.ts';
+import { RemoteReader } from './remote-reader.ts';
+import { TieringContext } from './tiering-context.ts';
+import { Uploader } from './uploader.ts';
+
+/** How long a follower may go on serving records that the leader has deleted from the bucket. */
+const maxManifestAgeMs = 5_000;
+const retryMs = 1_000;
+
+/** The circumstances in which the copy of the manifest was last known to be current. */
+interface Confirmation {
+  readonly leaderEpoch: LeaderEpoch | undefined;
+  /** Records below this offset that the copy does not list are not in the bucket. */
+  readonly localStart: Offset;
+  readonly expiresMs: number;
+}
+
+export class TieredPartition implements RemoteTier {
+  readonly #context: TieringContext;
+  readonly #replica: PartitionDriver;
+  #uploader: Uploader | undefined;
+  #manifest: Manifest | undefined;
+  #confirmation: Confirmation | undefined;
+  #loading: Promise<void> | undefined;
+  #lastLoad: { readonly atMs: number; readonly error?: HighwaterError } = { atMs: -Infinity };
+
+  constructor(context: TieringContext, replica: PartitionDriver) {
+    this.#context = context;
+    this.#replica = replica;
+  }
+
+  get uploaded(): Manifest | undefined {
+    return this.#manifest;
+  }
+
+  get startOffset(): Offset {
+    return this.#manifest?.startOffset ?? this.#confirmation?.localStart ?? offset(0);
+  }
+
+  get bytes(): number | undefined {
+    return this.#manifest && manifestBytes(this.#manifest);
+  }
+
+  get deletableEnd(): number {
+    const { log, watermark } = this.#replica.state;
+    return this.#manifest === undefined ? 0 : deletableEnd(this.#manifest, log.history, watermark);
+  }
+
+  get uploadStatus(): UploadStatus | undefined {
+    return this.#uploader?.status;
+  }
+
+  /** Follows the replica's role, and starts any work that is due. */
+  tick(): void {
+    const replica = this.#replica;
+    const { clock, options } = this.#context;
+    const epoch = replica.electedEpoch;
+    if (this.#uploader?.epoch !== epoch) this.stop();
+    if (epoch !== undefined) {
+      this.#uploader ??= new Uploader(this.#context, replica, epoch, (manifest) =>
+        this.#adopt(manifest, {
+          leaderEpoch: epoch,
+          localStart: manifest.endOffset,
+          expiresMs: Infinity,
+        }),
+      );
+      return this.#uploader.tick();
+    }
+    // A replica with a full disk no longer follows the leader's deletions, and must free space itself.
+    const intervalMs = replica.isStopped ? maxManifestAgeMs : options.retentionCheckMs;
+    if (clock.now() >= this.#lastLoad.atMs + intervalMs) this.#loading ??= this.#load();
+  }
+
+  /** Call when the role or the topic's settings may have changed. */
+  onMetadata(): void {
+    this.#uploader?.checkRetention();
+    this.tick();
+  }
+
+  stop(): void {
+    this.#uploader?.stop();
+    this.#uploader = undefined;
+  }
+
+  prepare(at: number): Promise<void> | undefined {
+    const nowMs = this.#context.clock.now();
+    const confirmed = this.#confirmation;
+    const isCurrent =
+      confirmed !== undefined &&
+      confirmed.leaderEpoch === this.#replica.leaderEpoch &&
+      nowMs < confirmed.expiresMs;
+    const knownEnd = isCurrent ? Math.max(confirmed.localStart, this.#manifest?.endOffset ?? 0) : 0;
+    if (at < knownEnd || at >= this.#replica.localStartOffset) return undefined;
+    const { atMs, error } = this.#lastLoad;
+    if (error !== undefined && nowMs < atMs + retryMs) throw error;
+    this.#loading ??= this.#load();
+    return this.#loading;
+  }
+
+  async refresh(): Promise<void> {
+    const lastRemote = Math.max(0, this.#replica.localStartOffset - 1);
+    await whenDownloaded(() => this.prepare(lastRemote));
+  }
+
+  tryRead(from: Offset, range: ReadRange): CommittedRead | Promise<void> {
+    const loading = this.prepare(from);
+    if (loading !== undefined) return loading;
+    const manifest = this.#manifest;
+    if (manifest !== undefined && from >= manifest.startOffset && from < manifest.endOffset)
+      return this.#reader.read(manifest, from, range);
+    const { logStartOffset, logEndOffset } = this.#replica;
+    throw new HighwaterError(
+      'OFFSET_OUT_OF_RANGE',
+      `offset ${from} is neither on this replica nor in remote storage`,
+      { facts: { logStartOffset, logEndOffset } },
+    );
+  }
+
+  read(from: Offset, range: ReadRange): Promise<CommittedRead> {
+    return whenDownloaded(() => this.tryRead(from, range));
+  }
+
+  async findTimestamp(timestamp: number, from: number): Promise<TimedBatch | undefined> {
+    await this.refresh();
+    const manifest = this.#manifest;
+    if (manifest === undefined) return undefined;
+    const start = Math.max(from, manifest.startOffset);
+    const batch = await this.#reader.findTimestamp(manifest, timestamp, start);
+    return (
+      batch && { offset: offset(Math.max(batch.baseOffset, start)), timestamp: batch.maxTimestamp }
+    );
+  }
+
+  async deleteRecords(before: Offset, wait: WaitOptions): Promise<void> {
+    if (this.#uploader === undefined)
+      throw new HighwaterError(
+        'NOT_LEADER',
+        'only the leader can delete records from remote storage',
+      );
+    await this.#uploader.deleteRecords(before, wait);
+  }
+
+  get #reader(): RemoteReader {
+    return new RemoteReader(this.#context, this.#replica);
+  }
+
+  async #load(): Promise<void> {
+    const context = this.#context;
+    const { leaderEpoch, localStartOffset: localStart } = this.#replica;
+    try {
+      const stored = await context.manifestRequests.run(() =>
+        context.bucket(this.#replica).readManifest(),
+      );
+      const atMs = context.clock.now();
+      this.#adopt(stored?.manifest, {
+        leaderEpoch,
+        localStart,
+        expiresMs: atMs + maxManifestAgeMs,
+      });
+      this.#lastLoad = { atMs };
+    } catch (error) {
+      this.#lastLoad = {
+        atMs: context.clock.now(),
+        error: context.report('read', error, this.#replica),
+      };
+    }
+    this.#loading = undefined;
+  }
+
+  #adopt(manifest: Manifest | undefined, confirmation: Confirmation): void {
+    // A load can be overtaken by this replica's own write.
+    if ((manifest?.sequence ?? 0) > (this.#manifest?.sequence ?? 0)) this.#manifest = manifest;
+    this.#confirmation = confirmation;
+  }
+}

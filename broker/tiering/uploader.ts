@@ -1,0 +1,348 @@
+/**
+ * Writes a partition to the bucket for one leader epoch: claims the manifest, then carries out the
+ * steps that `nextUploadStep` chooses, one at a time.
+ *
+ * An object is stored before the manifest lists it, and local records are deleted only after that.
+ * A failed write may still land, so after any failure the uploader starts over with a new claim.
+ */
+import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import { Backoff } from '../../proto/runtime/backoff.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
+import { continuesUploaded } from '../replication/core/uploaded-log.ts';
+import { PartitionDriver } from '../replication/partition-driver.ts';
+import type { UploadStatus } from '../replication/remote-tier.ts';
+import type { ProducerSnapshot } from '../storage/core/producer-state.ts';
+import { OrphanCleaner } from './bucket-cleaner.ts';
+import { ObjectBuilder } from './bucket-format.ts';
+import {
+  claimManifest,
+  emptyManifest,
+  manifestBytes,
+  raiseStart,
+  skipTo,
+} from './core/manifest.ts';
+import { expiredEnd, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
+import { UploadBacklog } from './core/upload-backlog.ts';
+import { PartitionBucket, type StoredManifest } from './partition-bucket.ts';
+import { TieringContext } from './tiering-context.ts';
+
+const readBytes = 1024 * 1024;
+
+export class Uploader {
+  readonly epoch: LeaderEpoch;
+  readonly #context: TieringContext;
+  readonly #replica: PartitionDriver;
+  readonly #onWritten: (manifest: Manifest) => void;
+  readonly #stopped = new AbortController();
+  readonly #backlog = new UploadBacklog();
+  readonly #backoff: Backoff;
+  readonly #orphans: OrphanCleaner;
+  /** The last version that this uploader is known to have written. */
+  #stored: StoredManifest | undefined;
+  #producers: ProducerSnapshot | undefined;
+  #pendingBytes = 0;
+  #deleteBefore = 0;
+  #retentionDueMs = 0;
+  /** Set from a failure until the work has resumed. */
+  #failure: { readonly message: string; readonly retryAtMs: number } | undefined;
+  #isRunning = false;
+
+  constructor(
+    context: TieringContext,
+    replica: PartitionDriver,
+    epoch: LeaderEpoch,
+    onWritten: (manifest: Manifest) => void,
+  ) {
+    const { tickMs } = context.limits;
+    this.epoch = epoch;
+    this.#context = context;
+    this.#replica = replica;
+    this.#onWritten = onWritten;
+    this.#backoff = new Backoff({ minMs: tickMs / 2, maxMs: 10 * tickMs });
+    this.#orphans = new OrphanCleaner(context, replica);
+  }
+
+  get status(): UploadStatus {
+    return {
+      lagRecords: Math.max(0, this.#replica.highWatermark - this.#uploadedEnd),
+      lagMs: this.#backlog.lagMs(this.#context.clock.now()),
+      problem: this.#failure?.message,
+    };
+  }
+
+  /** Starts any work that is due. */
+  tick(): void {
+    const nowMs = this.#context.clock.now();
+    this.#updateBacklog();
+    if (this.#stored !== undefined) this.#orphans.tick(this.#stored.manifest);
+    if (!this.#isRunning && nowMs >= (this.#failure?.retryAtMs ?? nowMs)) void this.#run();
+  }
+
+  /** Applies the topic's retention at the next opportunity. */
+  checkRetention(): void {
+    this.#retentionDueMs = 0;
+  }
+
+  /** Resolves once the manifest starts at or above `before`, which must not exceed the LSO. */
+  async deleteRecords(before: Offset, wait: WaitOptions): Promise<void> {
+    this.#deleteBefore = Math.max(this.#deleteBefore, before);
+    this.tick();
+    const isDeleted = (): boolean => {
+      this.#requireElected();
+      return (this.#stored?.manifest.startOffset ?? 0) >= before;
+    };
+    if (await waitUntil(isDeleted, wait)) return;
+    const cause = this.#failure?.message ?? 'the bucket is slow';
+    throw new HighwaterError(
+      'ACK_TIMEOUT',
+      `the records before offset ${before} are not yet deleted from remote storage: ${cause}`,
+    );
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+  }
+
+  get #bucket(): PartitionBucket {
+    return this.#context.bucket(this.#replica);
+  }
+
+  get #isElected(): boolean {
+    return this.#replica.electedEpoch === this.epoch && !this.#stopped.signal.aborted;
+  }
+
+  /** Until the manifest is known, all local records count as waiting. */
+  get #uploadedEnd(): Offset {
+    return this.#stored?.manifest.endOffset ?? this.#replica.localStartOffset;
+  }
+
+  get #settings(): TopicSettings {
+    const topic = this.#context.options.image().topics.get(this.#replica.topicId);
+    if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', 'the topic was deleted');
+    return topic.settings;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    try {
+      let stored = this.#stored;
+      if (stored === undefined || this.#failure !== undefined) stored = await this.#claim();
+      while (stored !== undefined) {
+        stored = await this.#step(stored);
+        this.#failure = undefined;
+        this.#backoff.reset();
+      }
+    } catch (error) {
+      if (!this.#isElected) return;
+      const { message } = this.#context.report('upload', error, this.#replica);
+      this.#failure = {
+        message,
+        retryAtMs: this.#context.clock.now() + this.#backoff.nextDelayMs(),
+      };
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  async #claim(): Promise<StoredManifest> {
+    const stored = await this.#context.manifestRequests.run(async () => {
+      const found = await this.#bucket.readManifest();
+      const { clusterId, revision } = this.#context.options.image();
+      invariant(clusterId !== undefined, 'a broker with replicas must know its cluster');
+      const writer = { clusterId, revision, leaderEpoch: this.epoch };
+      const current = found?.manifest ?? emptyManifest(writer, this.#replica.localStartOffset);
+      const claimed = claimManifest(current, writer);
+      if (claimed !== undefined) return this.#write(claimed, found);
+      throw new HighwaterError(
+        'FENCED_LEADER_EPOCH',
+        `the manifest belongs to leader epoch ${current.leaderEpoch} of cluster ${current.clusterId}, but this broker leads epoch ${this.epoch} of cluster ${clusterId}`,
+      );
+    }, this.#stopped.signal);
+    this.#orphans.expectOrphans();
+    await this.#reconcile(stored.manifest);
+    return stored;
+  }
+
+  /** Lets a replica that waits for the manifest lead, which may first take a reset of its log. */
+  async #reconcile(manifest: Manifest): Promise<void> {
+    const replica = this.#replica;
+    while (!replica.isLeader) {
+      const producers = await this.#producersAtEnd(manifest);
+      await replica.log.pendingChanges;
+      await yieldToEventLoop(this.#context.clock);
+      this.#requireElected();
+      if (producers !== undefined) replica.log.seedProducers(producers);
+      replica.step({ kind: 'manifest-claimed', leaderEpoch: this.epoch, uploaded: manifest });
+    }
+    if (continuesUploaded(replica.state.log, manifest)) return;
+    throw new HighwaterError(
+      'DAMAGED_LOG',
+      `remote storage holds other records below offset ${manifest.endOffset} than the leader, although no election was unclean; check whether the data directories were rolled back`,
+    );
+  }
+
+  /** Takes one step. Resolves to undefined if there was nothing to do. */
+  async #step(stored: StoredManifest): Promise<StoredManifest | undefined> {
+    const { manifest } = stored;
+    const replica = this.#replica;
+    const step = await this.#plan(manifest);
+    this.#requireElected();
+    switch (step?.kind) {
+      case 'upload': {
+        const next = await this.#write(await this.#upload(manifest, step.to), stored);
+        this.checkRetention();
+        this.#requireElected();
+        await replica.applyRetention();
+        return next;
+      }
+      case 'raise-start': {
+        const neighbors = await this.#bucket.objectsAt(manifest, step.to);
+        const next = await this.#write(raiseStart(manifest, step.to, neighbors), stored);
+        this.checkRetention(); // One check covers only one page.
+        this.#orphans.expectOrphans();
+        return next;
+      }
+      case 'delete-local':
+        await replica.deleteRecords(step.to);
+        return stored;
+      case 'write-page':
+        return this.#write(await this.#bucket.writePage(manifest), stored);
+      case 'skip': {
+        const { topicId, partition } = replica;
+        const message =
+          'The log starts beyond the uploaded records; treating the offsets below its start as expired.';
+        this.#context.logger.warn('remote-offsets-skipped', message, {
+          topicId,
+          partition,
+          uploadedEnd: manifest.endOffset,
+          logStart: step.to,
+        });
+        return this.#write(skipTo(manifest, step.to), stored);
+      }
+      case undefined:
+        return undefined;
+    }
+  }
+
+  async #plan(manifest: Manifest): Promise<UploadStep | undefined> {
+    const { clock, limits } = this.#context;
+    const {
+      log,
+      lastStableOffset: stableEnd,
+      localStartOffset: localStart,
+      leadership,
+    } = this.#replica;
+    const { segmentBytes, uploadIntervalMs } = this.#settings;
+    const isOverdue =
+      this.#backlog.lagMs(clock.now()) >= uploadIntervalMs ||
+      // These records have already waited under an earlier leader, for an unknown time.
+      manifest.endOffset < (leadership?.epochStart ?? 0);
+    this.#pendingBytes = await log.bytesBetween(
+      offset(Math.max(manifest.endOffset, localStart)),
+      stableEnd,
+    );
+    if (clock.now() >= this.#retentionDueMs) await this.#findExpired(manifest);
+    return nextUploadStep(manifest, {
+      localStart,
+      stableEnd,
+      deleteBefore: this.#deleteBefore,
+      isUploadDue: isOverdue || this.#pendingBytes >= Math.min(limits.objectBytes, segmentBytes),
+      objectsPerPage: limits.objectsPerPage,
+    });
+  }
+
+  async #findExpired(manifest: Manifest): Promise<void> {
+    const { clock, options } = this.#context;
+    this.#retentionDueMs = clock.now() + options.retentionCheckMs;
+    try {
+      const oldest = await this.#bucket.objectsAt(manifest, manifest.startOffset);
+      const partition = {
+        totalBytes: manifestBytes(manifest) + this.#pendingBytes,
+        nowMs: options.expiryTime(),
+      };
+      this.#deleteBefore = Math.max(
+        this.#deleteBefore,
+        expiredEnd(oldest, this.#settings, partition),
+      );
+    } catch (error) {
+      this.#tolerateDamage(error);
+    }
+  }
+
+  /** Stores the next object, and returns the manifest that would list it. */
+  async #upload(manifest: Manifest, below: Offset): Promise<Manifest> {
+    const context = this.#context;
+    const { signal } = this.#stopped;
+    const upload = async (maxBytes: number): Promise<Manifest> => {
+      const builder = new ObjectBuilder(
+        manifest,
+        await this.#producersAtEnd(manifest),
+        context.clock.wall(),
+      );
+      while (builder.endOffset < below && builder.bytes < maxBytes) {
+        // Read through the log, which verifies checksums and has batches that its files still lack.
+        const read = await this.#replica.log.borrowLocal(builder.endOffset, {
+          maxBytes: readBytes,
+          below,
+          isCommitted: true,
+        });
+        this.#requireElected();
+        invariant(read.bytes > 0, 'the last stable offset must lie between two batches');
+        builder.add(Buffer.concat(read.buffers), read.aborted?.list() ?? []);
+        read.release();
+        await yieldToEventLoop(context.clock);
+      }
+      const object = builder.finish();
+      const next = await this.#bucket.writeObject(manifest, object, signal);
+      this.#producers = object.producers;
+      context.counts.uploadedBytes += object.extent.bytes;
+      return next;
+    };
+    return context.runUpload(this.#pendingBytes, upload, signal);
+  }
+
+  async #producersAtEnd({ objects, endOffset }: Manifest): Promise<ProducerSnapshot | undefined> {
+    const last = objects.at(-1);
+    if (this.#producers?.endOffset !== endOffset)
+      this.#producers =
+        last &&
+        (await this.#bucket
+          .readProducers(last)
+          .catch((error: unknown) => this.#tolerateDamage(error)));
+    return this.#producers;
+  }
+
+  /** A damaged old object must not stop new uploads. Rethrows any other error. */
+  #tolerateDamage(error: unknown): undefined {
+    if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
+    this.#context.report('read', error, this.#replica);
+  }
+
+  async #write(manifest: Manifest, replaces: StoredManifest | undefined): Promise<StoredManifest> {
+    this.#requireElected();
+    const stored = await this.#bucket.writeManifest(manifest, replaces?.version);
+    if (stored === undefined)
+      throw new HighwaterError('FENCED_LEADER_EPOCH', 'another write changed the manifest first');
+    this.#stored = stored;
+    this.#updateBacklog();
+    this.#onWritten(manifest);
+    return stored;
+  }
+
+  #updateBacklog(): void {
+    this.#backlog.update(this.#uploadedEnd, this.#replica.highWatermark, this.#context.clock.now());
+  }
+
+  #requireElected(): void {
+    if (!this.#isElected)
+      throw new HighwaterError(
+        'LEADERSHIP_LOST',
+        'the partition leader changed; retry the request',
+      );
+  }
+}

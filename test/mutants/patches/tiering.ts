@@ -1,0 +1,52 @@
+/** Mutants of uploads, and of deletions from the disks and the bucket. */
+import type { Mutant } from '../patch.ts';
+
+const policy = 'broker/tiering/core/tiering-policy.ts';
+const bucket = 'broker/tiering/partition-bucket.ts';
+
+export const tieringMutants: readonly Mutant[] = [
+  {
+    name: 'tiering/delete-before-upload',
+    rule: 'S37',
+    breaks: 'Local retention deletes records that are not in the manifest.',
+    patches: [
+      {
+        file: 'broker/storage/log/partition-log.ts',
+        find: 'config.isTiered ? uploadedEnd : Infinity',
+        replace: 'Infinity',
+      },
+    ],
+  },
+  {
+    name: 'tiering/overwrite-manifest',
+    rule: 'S38',
+    breaks: 'A manifest is written unconditionally, so a late write replaces a newer one.',
+    patches: [
+      { file: bucket, find: 'ifVersion: replaces ?? null', replace: 'ifVersion: undefined' },
+    ],
+  },
+  {
+    name: 'tiering/remove-newer-object',
+    rule: 'S39',
+    breaks: 'An object counts as an orphan although a later manifest may list it.',
+    patches: [{ file: policy, find: 'objectSequence <= manifest.sequence', replace: 'true' }],
+  },
+  {
+    name: 'tiering/list-before-storing',
+    rule: 'S40',
+    breaks: 'The manifest lists an object whose upload has not finished.',
+    patches: [
+      {
+        file: bucket,
+        find: "await this.#store.put(this.keyOf(object.extent, 'log'), object.parts, { signal })",
+        replace: "this.#store.put(this.keyOf(object.extent, 'log'), object.parts).catch(() => {})",
+      },
+    ],
+  },
+  {
+    name: 'tiering/keep-orphans',
+    rule: 'L13',
+    breaks: 'The objects of failed uploads are never removed.',
+    patches: [{ file: policy, find: 'objectSequence <= manifest.sequence', replace: 'false' }],
+  },
+];

@@ -1,0 +1,164 @@
+/** Checks every change to the bucket, and every replica's local start, against S37 to S40. */
+
+import type { LogKey } from '../../../broker/storage/log-key.ts';
+import {
+  decodeBlockBatches,
+  decodeManifest,
+  decodeObjectIndex,
+  decodePage,
+} from '../../../broker/tiering/bucket-format.ts';
+import { extentsFrom } from '../../../broker/tiering/core/manifest.ts';
+import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
+import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
+import { batchHeaders } from '../../../proto/records/batch-header.ts';
+import { SimCluster } from '../cluster/sim-cluster.ts';
+import { type Checker, Violation } from '../world.ts';
+import { CommittedRecordsChecker } from './durability.ts';
+
+interface Listing {
+  readonly manifest: Manifest;
+  /** The keys of its pages and log objects. */
+  readonly keys: Set<string>;
+}
+
+export class TieringChecker implements Checker {
+  readonly name = 'tiering';
+  readonly #cluster: SimCluster;
+  readonly #committed: CommittedRecordsChecker;
+  /** The latest manifest of each `topicId/partition`. */
+  readonly #listings = new Map<string, Listing>();
+
+  constructor(cluster: SimCluster, committed: CommittedRecordsChecker) {
+    this.#cluster = cluster;
+    this.#committed = committed;
+    cluster.bucket.onChange = (key, bytes) => this.#onChange(key, bytes);
+  }
+
+  check(): void {
+    for (const node of this.#cluster.nodes) {
+      for (const replica of node.replicas) {
+        const { remote, startOffset } = replica.log;
+        if (remote === undefined || startOffset === 0) continue;
+        const partitionKey = `${replica.topicId}/${replica.partition}`;
+        const end = this.#listings.get(partitionKey)?.manifest.endOffset ?? 0;
+        if (startOffset > end)
+          throw new Violation(
+            'S37',
+            `node ${node.id} deleted ${partitionKey} up to ${startOffset}, but only ${end} records are uploaded`,
+          );
+      }
+    }
+  }
+
+  /** Describes something that has yet to be uploaded or removed (L13). Halted partitions are excused. */
+  findUnfinished(): string | undefined {
+    const cluster = this.#cluster;
+    const halted = new Set<string>();
+    const expected = new Set<string>();
+    for (const { topic, state } of cluster
+      .partitions()
+      .filter((placed) => placed.topic.settings.isTiered)) {
+      const partitionKey = `${topic.topicId}/${state.partition}`;
+      const listing = this.#listings.get(partitionKey);
+      const leader = cluster.replica(state.leader ?? 0, topic.topicId, state.partition);
+      if (cluster.hasHalted(state)) halted.add(partitionKey);
+      else if (listing === undefined || listing.manifest.endOffset !== leader?.lastStableOffset)
+        return `${partitionKey} is not fully uploaded`;
+      for (const key of [`manifests/${partitionKey}`, ...(listing?.keys ?? [])]) expected.add(key);
+    }
+    for (const key of cluster.bucket.objects.keys()) {
+      const partitionKey = parseBucketKey(key)?.partitionKey;
+      if (partitionKey !== undefined && !expected.has(key) && !halted.has(partitionKey))
+        return `${key} is still in the bucket`;
+    }
+    return undefined;
+  }
+
+  #onChange(key: string, bytes: Buffer | undefined): void {
+    const { world, image } = this.#cluster;
+    const parsed = parseBucketKey(key);
+    if (parsed === undefined) return;
+    world.note(`bucket ${bytes === undefined ? 'remove' : 'put'} ${key}`);
+    const isManifest = key.startsWith('manifests/');
+    const listing = this.#listings.get(parsed.partitionKey);
+    // A former leader may still write the manifest of a deleted topic, but nothing reads it.
+    if (listing?.manifest.deletedAtMs !== undefined && !image.topics.has(parsed.topicId)) return;
+    if (isManifest && bytes !== undefined) this.#onManifest(parsed, decodeManifest(bytes));
+    else if (isManifest || listing?.keys.has(key))
+      world.fail('S39', `${key} was changed while in use`);
+    else if (bytes === undefined) world.reach('orphan removed');
+  }
+
+  #onManifest(key: BucketKey, manifest: Manifest | undefined): void {
+    const { world, swarm, bucket } = this.#cluster;
+    const { partitionKey } = key;
+    if (manifest === undefined)
+      return world.fail('S38', `the manifest of ${partitionKey} has a gap or an overlap`);
+    const before = this.#listings.get(partitionKey);
+    for (const field of ['sequence', 'leaderEpoch', 'startOffset', 'endOffset'] as const)
+      if (manifest[field] < (before?.manifest[field] ?? 0))
+        world.fail('S38', `the ${field} of ${partitionKey} went back to ${manifest[field]}`);
+    if (manifest.startOffset > 0) {
+      if (!swarm.deletesRecords)
+        world.fail('S37', `${partitionKey} has lost the records below ${manifest.startOffset}`);
+      world.reach('remote start raised');
+    }
+
+    const names = new PartitionBucket(bucket.mount(world.time.clock), key);
+    const keys = new Set(manifest.pages.map((page) => names.keyOf(page, 'page')));
+    const paged = manifest.pages.flatMap(
+      (page) =>
+        this.#restore(names.keyOf(page, 'page'), (bytes) => decodePage(bytes, page))?.objects ?? [],
+    );
+    if (paged.length > 0) world.reach('manifest page listed');
+    for (const object of extentsFrom([...paged, ...manifest.objects], manifest.startOffset)) {
+      const objectKey = names.keyOf(object, 'log');
+      keys.add(objectKey);
+      if (!before?.keys.has(objectKey)) this.#checkObject(partitionKey, objectKey, object);
+    }
+    this.#listings.set(partitionKey, { manifest, keys });
+  }
+
+  /** Checking once is enough, because S39 keeps a listed object as it is. */
+  #checkObject(partitionKey: string, key: string, object: Extent): void {
+    const { world } = this.#cluster;
+    const batches = this.#restore(
+      key,
+      (bytes) =>
+        decodeObjectIndex(bytes.subarray(object.bytes, object.bytes + object.indexBytes), object) &&
+        decodeBlockBatches(bytes.subarray(0, object.bytes), object),
+    );
+    if (batches === undefined) return;
+    const headers = [...batchHeaders(batches.bytes)];
+    if (headers[0]?.baseOffset !== object.baseOffset)
+      world.fail('S38', `${key} begins at another offset`);
+    const wrong = headers.find((header) => !this.#committed.isCommitted(partitionKey, header));
+    if (wrong !== undefined)
+      world.fail('S38', `${key} has an uncommitted batch at ${wrong.baseOffset}`);
+  }
+
+  /** Reads an object as a restore at this very moment would. */
+  #restore<Value>(key: string, decode: (bytes: Buffer) => Value | undefined): Value | undefined {
+    const bytes = this.#cluster.bucket.objects.get(key);
+    const value = bytes && decode(bytes);
+    if (value === undefined)
+      this.#cluster.world.fail('S40', `${key} is listed, but a restore could not read it`);
+    return value;
+  }
+}
+
+interface BucketKey extends LogKey {
+  readonly partitionKey: string;
+}
+
+/** The partition to which a manifest or an object belongs. Undefined for any other key. */
+export function parseBucketKey(key: string): BucketKey | undefined {
+  const [folder, id = '', partition] = key.split('/');
+  if (folder !== 'manifests' && folder !== 'data') return undefined;
+  return {
+    topicId: topicId(id),
+    partition: partitionNumber(Number(partition)),
+    partitionKey: `${id}/${partition}`,
+  };
+}

@@ -1,0 +1,315 @@
+import { describe, expect, it } from 'vitest';
+import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
+import { Session } from '../../../client/session.ts';
+import {
+  fetchApi,
+  listOffsetsApi,
+  offsetForLeaderEpochApi,
+} from '../../../proto/kafka/messages/records.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { batchHeaders } from '../../../proto/records/batch-header.ts';
+import { promptResponse } from '../../support/runtime/memory-bucket.ts';
+import { connectClient, createCluster, createScraper, startCluster } from './setup.ts';
+
+const target = { topic: 't', partition: 0 };
+const tiered = {
+  'remote.storage.enable': 'true',
+  'remote.upload.interval.ms': '100',
+  'local.retention.ms': '0',
+};
+const forbidden = { appliedAfterMs: undefined, respondsAfterMs: 1, failure: 'denied' } as const;
+
+/** One partition, led by broker 2, that keeps nothing locally once it is uploaded. */
+async function start(replicas = [2, 3], config: Record<string, string> = tiered) {
+  const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
+    heartbeatMs: 250,
+    settings: { 'retention-check-ms': '300' },
+    tiering: { tickMs: 100, objectsPerPage: 2, orphanGraceMs: 100, deletedTopicGraceMs: 500 },
+  });
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  const until = async (condition: () => boolean) =>
+    expect(await time.runUntil(condition, 60_000)).toBe(true);
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const client = await run(connectClient(cluster));
+  const { topicId } = await run(
+    client.admin.createTopic({
+      name: 't',
+      assignment: [replicas],
+      config: { 'min.insync.replicas': '1', ...config },
+    }),
+  );
+  const replica = (node: number) => cluster.replica(node, topicId, 0);
+  const send = (value: string) => run(client.producer().send({ topic: 't', value }));
+  const untilRemote = (node = 2) =>
+    until(() => replica(node)?.localStartOffset === replica(node)?.logEndOffset);
+  /** Writes each value into an object of its own. */
+  const upload = async (...values: string[]): Promise<void> => {
+    for (const value of values) {
+      await send(value);
+      await untilRemote();
+    }
+  };
+  const collect = async (options: Partial<ReaderOptions>): Promise<string[]> => {
+    const values: string[] = [];
+    for await (const { value } of client.reader({
+      topic: 't',
+      follow: false,
+      session: new Session(),
+      ...options,
+    }))
+      values.push(String(value));
+    return values;
+  };
+  const read = (options: Partial<ReaderOptions> = {}) => run(collect(options));
+  const objectKeys = () =>
+    [...cluster.bucket.objects.keys()].filter((key) => key.endsWith('.log')).sort();
+  return {
+    world,
+    cluster,
+    client,
+    admin: client.admin,
+    topicId,
+    run,
+    until,
+    replica,
+    send,
+    untilRemote,
+    upload,
+    read,
+    objectKeys,
+  };
+}
+
+type Scenario = Awaited<ReturnType<typeof start>>;
+
+async function kafkaFetch({ cluster, run }: Scenario, offsets: Record<string, number>) {
+  using kafka = await run(cluster.connectKafka(2));
+  const topics = Object.entries(offsets).map(([topic, fetchOffset]) => ({
+    topic,
+    partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 10_000 }],
+  }));
+  const { responses } = await run(kafka.send(fetchApi, 11, { isolationLevel: 1, topics }));
+  return responses
+    .flatMap(({ partitions }) => partitions)
+    .map((data) => ({ ...data, text: Buffer.concat([data.records ?? []].flat()).toString() }));
+}
+
+async function kafkaOffset({ cluster, run }: Scenario, timestamp: number, node = 2) {
+  using kafka = await run(cluster.connectKafka(node));
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp }] }];
+  return (await run(kafka.send(listOffsetsApi, 9, { replicaId: -1, topics }))).topics[0]
+    ?.partitions[0];
+}
+
+/** Whether the replica would recognize a retry of the batch at offset 0. */
+async function knowsFirstBatch({ replica, run }: Scenario, node: number): Promise<boolean> {
+  const log = replica(node)?.log;
+  const batches = await run(
+    Promise.resolve(log?.read(offset(0), { maxBytes: 1, below: offset(1) }) ?? []),
+  );
+  return [...batchHeaders(Buffer.concat(batches))].some(
+    (header) => log?.checkSequence(header)?.kind === 'duplicate',
+  );
+}
+
+describe('reads of a tiered topic', () => {
+  it('find uploaded records by offset, timestamp and epoch, on every replica', async () => {
+    const scenario = await start();
+    const { world, cluster, admin, run, replica, upload, read } = scenario;
+    await upload('a');
+    const firstEpoch = replica(2)?.leaderEpoch ?? 0;
+    for (const leader of [3, 2]) {
+      await run(admin.elect(target, { leader }));
+      await scenario.until(() => replica(leader)?.isLeader === true);
+    }
+    const timestamp = Math.floor(world.time.clock.wall());
+    await upload('b', 'c', 'd');
+
+    for (const readFrom of [2, 3]) expect(await read({ readFrom })).toEqual(['a', 'b', 'c', 'd']);
+    expect(await read({ from: { timestamp } })).toEqual(['b', 'c', 'd']);
+    for (const [query, found] of [
+      [timestamp, 1],
+      [-2, 0],
+      [-3, 3],
+      [-4, 4],
+      [-5, 3],
+    ] as const)
+      expect(await kafkaOffset(scenario, query)).toMatchObject({ offset: found });
+    using kafka = await run(cluster.connectKafka(2));
+    const topics = [{ topic: 't', partitions: [{ partition: 0, leaderEpoch: firstEpoch }] }];
+    expect(await run(kafka.send(offsetForLeaderEpochApi, 3, { topics }))).toMatchObject({
+      topics: [{ partitions: [{ endOffset: 1 }] }],
+    });
+  });
+
+  it('hide aborted records, even on a new replica that has copied none of the log', async () => {
+    const scenario = await start([2]);
+    const { world, client, admin, run, until, replica, upload, read, objectKeys } = scenario;
+    const aborting = client.producer().transaction(async (transaction) => {
+      await transaction.send({ topic: 't', value: 'aborted' });
+      await world.sleep(500);
+      throw new Error(`${objectKeys().length} objects while open`);
+    });
+    await expect(run(aborting)).rejects.toThrow('0 objects while open');
+    await upload('plain');
+    await run(admin.reassign(target, [2, 3]));
+    await until(() => replica(3)?.isInIsr === true);
+
+    expect(replica(3)?.log.bytes).toBe(0);
+    expect(await read({ readFrom: 3 })).toEqual(['plain']);
+    expect(await read({ readFrom: 3, isolation: 'uncommitted' })).toEqual(['aborted', 'plain']);
+    expect(await kafkaFetch(scenario, { t: 0 })).toMatchObject([
+      { errorCode: 0, logStartOffset: 0, text: expect.not.stringContaining('aborted') },
+    ]);
+  });
+
+  it('never serve a corrupt or missing object', async () => {
+    const scenario = await start([2]);
+    const { objects } = scenario.cluster.bucket;
+    await scenario.upload('first', 'second', 'third');
+    const [, corrupt = '', missing = ''] = scenario.objectKeys();
+    // The leader epoch, which the batch's own checksum does not cover.
+    objects.get(corrupt)?.writeInt32BE(99, 12);
+    objects.delete(missing);
+
+    expect((await kafkaFetch(scenario, { t: 0 }))[0]?.text).toContain('first');
+    for (const t of [1, 2])
+      expect(await kafkaFetch(scenario, { t })).toMatchObject([{ errorCode: 56, text: '' }]);
+    expect(scenario.world.reached.has('remote-read-failed DAMAGED_LOG')).toBe(true);
+  });
+
+  it('return the local partitions of a fetch while the bucket hangs', async () => {
+    const scenario = await start([2]);
+    const { cluster, client, admin, run, upload } = scenario;
+    await upload('remote');
+    await run(admin.createTopic({ name: 'u', assignment: [[2]] }));
+    await run(client.producer().send({ topic: 'u', value: 'local' }));
+    cluster.bucket.behavior = () => ({ ...forbidden, respondsAfterMs: 600_000 });
+    expect(await kafkaFetch(scenario, { t: 0, u: 0 })).toMatchObject([
+      { errorCode: 0, text: '' },
+      { text: expect.stringContaining('local') },
+    ]);
+  });
+});
+
+describe('uploads', () => {
+  it('report an outage, through which writes and failovers continue and nothing is deleted', async () => {
+    const scenario = await start();
+    const { world, cluster, admin, run, replica, send, upload, untilRemote, read } = scenario;
+    await upload('a');
+    cluster.bucket.behavior = () => forbidden;
+    await run(admin.elect(target, { leader: 3 }));
+    await scenario.until(() => replica(3)?.isLeader === true);
+    await send('b');
+    await world.time.advance(2_000);
+
+    expect(replica(3)?.localStartOffset).toBe(1);
+    expect(await kafkaOffset(scenario, -2, 3)).toMatchObject({ errorCode: 56 });
+    expect((await run(admin.health())).problems).toEqual([
+      expect.stringContaining('1 partition is not being uploaded'),
+    ]);
+    const leader = cluster.node(3);
+    expect(
+      leader && (await createScraper(world)(leader, 'remote_upload_lag_seconds{topic="t"}')),
+    ).toBeGreaterThan(1);
+
+    cluster.bucket.behavior = () => promptResponse;
+    await untilRemote(3);
+    expect(await read()).toEqual(['a', 'b']);
+    expect((await run(admin.health())).status).toBe('healthy');
+  });
+
+  it('begin at the start of a topic that is tiered later, even inside a batch', async () => {
+    const { client, admin, run, untilRemote, read } = await start([2, 3], {});
+    const producer = client.producer();
+    await run(Promise.all(['a', 'b', 'c'].map((value) => producer.send({ topic: 't', value }))));
+    await run(admin.deleteRecords({ ...target, before: 1n }));
+    await run(admin.alterTopic('t', tiered));
+    await untilRemote();
+    expect(await read()).toEqual(['b', 'c']);
+  });
+
+  it('stop instead of replacing a lost manifest', async () => {
+    const { world, cluster, topicId, until, replica, send, upload } = await start([2]);
+    await upload('a');
+    cluster.bucket.objects.delete(`manifests/${topicId}/0`);
+    await send('b');
+    await until(() => world.reached.has('remote-upload-failed DAMAGED_LOG'));
+    expect(replica(2)?.log.remote?.uploadStatus?.problem).toContain('is missing');
+    expect(replica(2)?.localStartOffset).toBe(1);
+  });
+});
+
+describe('a replica that lacks the uploaded records', () => {
+  it('learns their producers when it is added', async () => {
+    const scenario = await start([2]);
+    const { admin, run, until, replica, upload } = scenario;
+    await upload('a');
+    await run(admin.reassign(target, [3]));
+    await until(() => replica(3)?.isLeader === true);
+    expect(await knowsFirstBatch(scenario, 3)).toBe(true);
+  });
+
+  it('waits for the bucket after an unclean election, then continues at its end', async () => {
+    const scenario = await start();
+    const { world, cluster, admin, run, until, replica, send, upload, read } = scenario;
+    cluster.node(3)?.kill();
+    await upload('a', 'b');
+    cluster.node(2)?.kill();
+    cluster.node(3)?.start();
+    cluster.bucket.behavior = () => forbidden;
+    await world.time.advance(3_000);
+    await run(admin.elect(target, { unclean: true }));
+    await until(() => replica(3)?.log.remote?.uploadStatus?.problem !== undefined);
+    expect(replica(3)?.isLeader).toBe(false);
+
+    cluster.bucket.behavior = () => promptResponse;
+    expect(await send('c')).toMatchObject({ offset: 2n });
+    expect(await read()).toEqual(['a', 'b', 'c']);
+    expect(await knowsFirstBatch(scenario, 3)).toBe(true);
+  });
+});
+
+describe('the bucket', () => {
+  it('loses deleted records, expired records and deleted topics', async () => {
+    const { cluster, admin, topicId, run, until, send, upload, read, objectKeys } = await start();
+    await upload('a', 'b', 'c');
+    expect(await run(admin.deleteRecords({ ...target, before: 1n }))).toEqual({
+      logStartOffset: 1n,
+    });
+    expect(await read()).toEqual(['b', 'c']);
+    await until(() => objectKeys().length === 2);
+
+    await run(admin.alterTopic('t', { 'retention.bytes': '1' }));
+    await until(() => objectKeys().length === 1);
+    expect(await read()).toEqual(['c']);
+
+    await send('not uploaded yet');
+    expect(await run(admin.deleteRecords({ ...target, before: 4n }))).toEqual({
+      logStartOffset: 4n,
+    });
+    await upload('d');
+    await run(admin.deleteTopic('t'));
+    await until(() => [...cluster.bucket.objects.keys()].every((key) => !key.includes(topicId)));
+  });
+});
+
+describe('tiering settings', () => {
+  it('cannot end tiering, or keep more locally than in all', async () => {
+    const { admin, run } = await start([2]);
+    for (const [name, value, message] of [
+      ['remote.storage.enable', 'false', 'must keep remote.storage.enable=true'],
+      ['cleanup.policy', 'compact', 'and cleanup.policy=delete'],
+      ['local.retention.ms', '-1', 'local.retention.ms=-1 keeps more than retention.ms=604800000'],
+    ] as const)
+      await expect(run(admin.alterTopic('t', { [name]: value }))).rejects.toThrow(message);
+  });
+
+  it('are refused by a broker without a bucket', async () => {
+    const { world, client } = await startCluster(['broker,controller'], 1_000);
+    const creating = client.admin.createTopic({ name: 't', config: tiered });
+    await expect(world.time.complete(creating, 30_000)).rejects.toThrow('--remote-storage');
+  });
+});
