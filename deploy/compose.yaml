@@ -16,9 +16,11 @@ x-node: &node
 x-settings: &settings
   HIGHWATER_QUORUM: 1@node-1:9093,2@node-2:9093,3@node-3:9093
   HIGHWATER_LISTEN: 0.0.0.0:9092
+  # For applications on the host, which cannot resolve names such as node-1.
+  HIGHWATER_LISTENERS: host@0.0.0.0:9095
   HIGHWATER_PEER_LISTEN: 0.0.0.0:9093
   HIGHWATER_HTTP_LISTEN: 0.0.0.0:9094
-  # Plaintext, inside this network only.
+  # Plaintext, inside this network and on the host's loopback only.
   HIGHWATER_INSECURE_LISTEN: "true"
   # Off by default on non-loopback addresses. The port is only published on the host's loopback.
   HIGHWATER_DASHBOARD: "on"
@@ -31,9 +33,10 @@ services:
       <<: *settings
       HIGHWATER_NODE_ID: 1
       HIGHWATER_ADVERTISED_LISTEN: node-1:9092
+      HIGHWATER_ADVERTISED_LISTENERS: host@127.0.0.1:9092
       HIGHWATER_ADVERTISED_PEER_LISTEN: node-1:9093
     volumes: ["node-1:/var/lib/highwater"]
-    ports: ["127.0.0.1:9094:9094"]
+    ports: ["127.0.0.1:9092:9095", "127.0.0.1:9094:9094"]
   node-2:
     <<: *node
     hostname: node-2
@@ -41,9 +44,10 @@ services:
       <<: *settings
       HIGHWATER_NODE_ID: 2
       HIGHWATER_ADVERTISED_LISTEN: node-2:9092
+      HIGHWATER_ADVERTISED_LISTENERS: host@127.0.0.1:9192
       HIGHWATER_ADVERTISED_PEER_LISTEN: node-2:9093
     volumes: ["node-2:/var/lib/highwater"]
-    ports: ["127.0.0.1:9095:9094"]
+    ports: ["127.0.0.1:9192:9095", "127.0.0.1:9095:9094"]
   node-3:
     <<: *node
     hostname: node-3
@@ -51,9 +55,10 @@ services:
       <<: *settings
       HIGHWATER_NODE_ID: 3
       HIGHWATER_ADVERTISED_LISTEN: node-3:9092
+      HIGHWATER_ADVERTISED_LISTENERS: host@127.0.0.1:9292
       HIGHWATER_ADVERTISED_PEER_LISTEN: node-3:9093
     volumes: ["node-3:/var/lib/highwater"]
-    ports: ["127.0.0.1:9096:9094"]
+    ports: ["127.0.0.1:9292:9095", "127.0.0.1:9096:9094"]
 
 volumes:
   node-1:

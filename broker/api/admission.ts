@@ -39,7 +39,8 @@ export interface AdmissionLimits {
 }
 
 /** What a listener knows about a new request or stream. */
-export interface IncomingRequest extends Pick<RequestContext, 'connection' | 'signal' | 'soon'> {
+export interface IncomingRequest
+  extends Pick<RequestContext, 'connection' | 'listener' | 'signal' | 'soon'> {
   readonly credentials: Credentials;
   /** Aborts when the connection closes. Without it, the connection does not count towards a quota. */
   readonly connectionClosed?: AbortSignal | undefined;
@@ -101,6 +102,7 @@ export class Admission {
     return {
       principal: this.identify(request),
       connection,
+      listener: request.listener,
       deadlineMs: this.#clock.now() + timeoutMs,
       signal,
       soon,

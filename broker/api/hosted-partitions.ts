@@ -2,10 +2,10 @@
  * Resolves the partitions in a request to local replicas, or to errors that redirect the client.
  */
 
+import { addressFacts } from '../../proto/metadata/broker-addresses.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
@@ -144,7 +144,7 @@ function leaderHint(image: MetadataImage, ref: PartitionRef): Record<string, str
   facts['leader'] = String(state.leader);
   facts['leaderEpoch'] = String(state.leaderEpoch);
   const broker = image.brokers.get(state.leader);
-  if (broker !== undefined) facts['address'] = formatHostPort(broker);
+  if (broker !== undefined) Object.assign(facts, addressFacts(broker));
   return facts;
 }
 

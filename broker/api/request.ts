@@ -15,6 +15,8 @@ export interface RequestContext {
   readonly principal: Principal;
   /** Identifies the client connection, for per-connection limits. */
   readonly connection: string;
+  /** The named listener that the client connected to. Responses must carry its addresses. */
+  readonly listener?: string | undefined;
   /** When the client stops waiting, on the scale of `clock.now()`. */
   readonly deadlineMs: number;
   /** Aborts when the client cancels, disconnects or reaches its deadline. */

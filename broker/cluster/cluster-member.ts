@@ -65,6 +65,7 @@ export class ClusterMember {
   #voters: MetadataImage['voters'] = [];
   #addresses: AdvertisedAddresses = {
     clients: { host: '', port: 0 },
+    listeners: [],
     peers: { host: '', port: 0 },
   };
   #replicas: 'closed' | 'opening' | 'open' = 'closed';

@@ -5,6 +5,7 @@ import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -30,6 +31,7 @@ export interface RegistrationOptions {
 
 export interface AdvertisedAddresses {
   readonly clients: Address;
+  readonly listeners: readonly NamedAddress[];
   readonly peers: Address;
 }
 
@@ -83,7 +85,7 @@ export class Registration {
   /**
    * Builds the request, from which the controller decides which replicas are suspect (rule 6.6).
    */
-  buildRequest({ clients, peers }: AdvertisedAddresses): RegisterBrokerRequest {
+  buildRequest({ clients, listeners, peers }: AdvertisedAddresses): RegisterBrokerRequest {
     const { nodeId, incarnationId, storageId, bootId, directory, logs, rack } = this.#options;
     const { epoch, stamp } = this.#saved;
     const lastBrokerEpoch = epoch === null ? undefined : brokerEpoch(epoch);
@@ -106,6 +108,7 @@ export class Registration {
       machine: this.#options.machineName,
       host: clients.host,
       port: clients.port,
+      listeners,
       peerHost: peers.host,
       peerPort: peers.port,
       ...featureLevels,

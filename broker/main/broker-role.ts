@@ -48,7 +48,7 @@ import { ReplicaManager } from '../replication/replica-manager.ts';
 import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
 import type { AccessControl } from '../security/access-control.ts';
-import type { AuthenticationPolicy } from '../security/login/policy.ts';
+import type { ListenerPolicies } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { TieringManager } from '../tiering/tiering-manager.ts';
@@ -187,7 +187,7 @@ export class BrokerRole {
   }
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
-  serve(server: RpcServer, policy: AuthenticationPolicy): void {
+  serve(server: RpcServer, policyOf: ListenerPolicies): void {
     const { nodeId, machine, directory, access } = this.#options;
     const { clock, logger, random } = machine;
     invariant(
@@ -245,7 +245,7 @@ export class BrokerRole {
         isBacklogged: (connection) => api.produce.isBacklogged(connection),
         admission: api.admission,
         logins: access.logins,
-        policy,
+        policyOf,
         clock,
         logger,
       }),

@@ -61,6 +61,12 @@ function checkAdvertisedAddresses(config: NodeConfig): readonly string[] {
   const advertised = {
     'advertised-listen': config.advertisedListen ?? config.listen,
     'advertised-peer-listen': config.advertisedPeerListen ?? config.peerListen,
+    ...Object.fromEntries(
+      config.listeners.map((listener) => [
+        `advertised-listeners (${listener.name})`,
+        listener.advertised ?? listener.listen,
+      ]),
+    ),
   };
   return Object.entries(advertised)
     .filter(([, { host }]) => isWildcardAddress(host))

@@ -39,6 +39,7 @@ import {
   type Certificates,
   listenerTls,
   type NodeCertificates,
+  namedListenerTls,
   openCertificates,
   usesHttps,
 } from '../security/certificates.ts';
@@ -123,7 +124,7 @@ export function createNodeMachine(
   const stores = lmdbKeyValueOpener({ clock, flushTimeoutMs });
   const certificates = openCertificates(config, { logger, clock, readFile: readFileSync });
   const reloadListeners = [() => certificates?.reload()];
-  const tls = certificates === undefined ? undefined : listenerTls(certificates, config);
+  const tls = certificates && listenerTls(certificates, config.requiresClientCertificates);
   const shares = shareOpenFiles(readProcFile('/proc/self/limits'));
   return {
     clock,
@@ -141,7 +142,7 @@ export function createNodeMachine(
       connectionLimits: shares.link,
     }),
     createRpcServer: (isReady, authenticate) =>
-      createGrpcServer(tls, {
+      createGrpcServer(tls, namedListenerTls(certificates, config), {
         logger,
         clock,
         isReady,
@@ -164,11 +165,19 @@ export function createNodeMachine(
   };
 }
 
-function createGrpcServer(tls: ReloadableTls | undefined, options: GrpcServerOptions): GrpcServer {
-  const common = { ...options, schema: publicSchema() };
-  if (tls === undefined) return new GrpcServer(common);
-  const server = new GrpcServer({ ...common, tls: tls.current });
-  tls.onReload((reloaded) => server.reloadTls(reloaded));
+function createGrpcServer(
+  tls: ReloadableTls | undefined,
+  named: ReadonlyMap<string, ReloadableTls | undefined>,
+  options: GrpcServerOptions,
+): GrpcServer {
+  const server = new GrpcServer({
+    ...options,
+    ...(tls && { tls: tls.current }),
+    schema: publicSchema(),
+    listeners: Array.from(named, ([name, own]) => ({ name, tls: own?.current })),
+  });
+  tls?.onReload((reloaded) => server.reloadTls(reloaded));
+  for (const [name, own] of named) own?.onReload((reloaded) => server.reloadTls(reloaded, name));
   return server;
 }
 

@@ -11,6 +11,7 @@ import {
   incarnationId,
   type StorageId,
 } from '../../proto/model/ids.ts';
+import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { checkQuorumAddresses, type NodeConfig } from '../../proto/model/node-settings.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
@@ -22,7 +23,7 @@ import { ClusterTime } from '../cluster/cluster-time.ts';
 import type { Scrape } from '../listeners/http/monitoring-routes.ts';
 import { NodeReadiness } from '../observability/readiness.ts';
 import { type AccessControl, createAccessControl } from '../security/access-control.ts';
-import { authenticationPolicy } from '../security/login/policy.ts';
+import { listenerPolicies } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
@@ -33,6 +34,8 @@ import { openStores, type Stores } from './stores.ts';
 export interface RunningNode extends NodeComponents {
   /** `host:port` of each listener. `grpc` is empty on a controller-only node. */
   readonly addresses: { readonly grpc: string; readonly peer: string; readonly http: string };
+  /** The advertised addresses of the named listeners. */
+  readonly listeners: readonly NamedAddress[];
   /** Resolves with the first fatal error. The caller must then kill the node or exit. */
   readonly failed: Promise<unknown>;
   /** Responds as `/metrics` would, for a supervisor that has received the request. */
@@ -144,6 +147,7 @@ class NodeLifecycle {
     const clients = roles.includes('broker')
       ? await this.#openBroker(context, access, readiness)
       : undefined;
+    const listeners = await this.#openNamedListeners();
     // A node without a broker still serves the web console, whose sessions must end on revocation.
     if (this.#broker === undefined) this.#controller?.watchImage(() => access.onMetadataChanged());
     const peerPort = await endpoint.listen(peerListen.host, peerListen.port);
@@ -153,12 +157,13 @@ class NodeLifecycle {
     readiness.delegateTo(this.#broker ?? this.#controller, clusterIdCheck);
     const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
     const scrape = this.#http.serve({ ...components, config, machine, endpoint, access });
-    if (clients !== undefined) this.#broker?.start({ clients, peers });
+    if (clients !== undefined) this.#broker?.start({ clients, listeners, peers });
 
     const http = this.#http.address;
     logger.info('node-started', 'The node is listening.', {
       roles: roles.join(),
       clients,
+      ...(listeners.length > 0 && { listeners }),
       peers,
       http,
     });
@@ -166,6 +171,7 @@ class NodeLifecycle {
     return {
       ...components,
       addresses: { grpc, peer: formatHostPort(peers), http },
+      listeners,
       failed: this.#failed,
       scrape,
       stop: () => this.#stop(),
@@ -263,14 +269,25 @@ class NodeLifecycle {
       settings: config.described,
       onFailure: this.#fail,
     });
-    const policy = authenticationPolicy(config, config.tlsCert !== undefined);
+    const policyOf = listenerPolicies(config);
     this.#rpc = this.#machine.createRpcServer(
       () => readiness.isReady,
-      (call) => access.signIn(call, call.remote, policy),
+      (call) => access.signIn(call, call.remote, policyOf(call.listener)),
     );
-    this.#broker.serve(this.#rpc, policy);
+    this.#broker.serve(this.#rpc, policyOf);
     const port = await this.#rpc.listen(config.listen.host, config.listen.port);
     return config.advertisedListen ?? { host: config.listen.host, port };
+  }
+
+  /** Returns the addresses to advertise. A node without a broker has none. */
+  async #openNamedListeners(): Promise<NamedAddress[]> {
+    if (this.#rpc === undefined) return [];
+    const addresses: NamedAddress[] = [];
+    for (const { name, listen, advertised } of this.#config.listeners) {
+      const port = await this.#rpc.listen(listen.host, listen.port, name);
+      addresses.push({ name, ...(advertised ?? { host: listen.host, port }) });
+    }
+    return addresses;
   }
 
   async #stop(): Promise<void> {

@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { canonicalIpAddress, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
+import type { NamedListener } from '../../proto/model/listeners.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -19,6 +20,7 @@ import {
   permissionsKey,
 } from './authenticator.ts';
 import { Authorizer } from './authorizer.ts';
+import { usesClientCertificates } from './certificate-check.ts';
 import { LoginAuthenticator } from './login/login-authenticator.ts';
 import type { PasswordsOptions } from './login/passwords.ts';
 import type { AuthenticationPolicy } from './login/policy.ts';
@@ -26,6 +28,8 @@ import { reloadable } from './reloadable.ts';
 import { hasCertificateEntries, tokenAuthenticator } from './token-authenticator.ts';
 
 const maxRememberedLogins = 16_384;
+/** A client without credentials on a listener that allows it. As in Kafka, only ACLs give it rights. */
+const anonymousClient: Identity = { name: 'ANONYMOUS', roles: [] };
 
 interface ConnectionLogin {
   readonly identity: Identity;
@@ -38,13 +42,22 @@ export class AccessControl {
   /** Verifies passwords and OIDC tokens. Undefined if authentication is off. */
   readonly logins: LoginAuthenticator | undefined;
   readonly #authenticator: Authenticator;
+  readonly #anonymousListeners: ReadonlySet<string | undefined>;
   /** The last login on recent connections, oldest first. Clients repeat their credentials with every call. */
   readonly #logins = new Map<string, ConnectionLogin>();
   readonly #watchedConnections = new WeakSet<AbortSignal>();
 
   /** `image` must return `emptyImage` until the node has caught up with the metadata. */
-  constructor(authenticator: Authenticator, image: () => MetadataImage, audit: AuditLog) {
+  constructor(
+    authenticator: Authenticator,
+    image: () => MetadataImage,
+    audit: AuditLog,
+    listeners: readonly NamedListener[] = [],
+  ) {
     this.#authenticator = authenticator;
+    this.#anonymousListeners = new Set(
+      listeners.filter(({ allowsAnonymous }) => allowsAnonymous).map(({ name }) => name),
+    );
     this.authorizer = new Authorizer(image, audit);
     this.audit = audit;
     this.logins = authenticator instanceof LoginAuthenticator ? authenticator : undefined;
@@ -113,6 +126,11 @@ export class AccessControl {
   }
 
   #identify(credentials: Credentials, connection: string): Identity {
+    if (
+      this.#anonymousListeners.has(credentials.listener) &&
+      mechanismOf(credentials) === undefined
+    )
+      return anonymousClient;
     try {
       return this.#authenticator.authenticate(credentials);
     } catch (caught) {
@@ -148,7 +166,7 @@ export function createAccessControl(
   cluster: Pick<PasswordsOptions, 'image' | 'clusterId'>,
 ): AccessControl {
   const { clock, logger, auditLogger = logger } = dependencies;
-  const knowsClients = config.requiresAuthentication || config.requiresClientCertificates;
+  const knowsClients = config.requiresAuthentication || usesClientCertificates(config);
   const audit = new AuditLog(knowsClients ? auditLogger : silentLogger, clock);
   const tokensFile = dependencies.authenticator ?? createAuthenticator(config, dependencies);
   if (!config.requiresAuthentication) return new AccessControl(tokensFile, cluster.image, audit);
@@ -164,7 +182,7 @@ export function createAccessControl(
   });
   logins.refreshKeys();
   dependencies.onReload(() => logins.refreshKeys());
-  return new AccessControl(logins, cluster.image, audit);
+  return new AccessControl(logins, cluster.image, audit, config.listeners);
 }
 
 interface AuthenticatorDependencies {
@@ -180,7 +198,8 @@ export function createAuthenticator(
   dependencies: AuthenticatorDependencies,
 ): Authenticator {
   checkListenersAreProtected(config);
-  const { tokensFile, requiresClientCertificates } = config;
+  const { tokensFile } = config;
+  const acceptsCertificates = usesClientCertificates(config);
   if (!config.requiresAuthentication) return openAuthenticator;
   const { logger } = dependencies;
   if (config.tlsCa === undefined && !isLoopback(config.peerListen.host))
@@ -191,7 +210,7 @@ export function createAuthenticator(
   if (tokensFile === undefined) return tokenAuthenticator('', false);
 
   const warnIfCertificatesIgnored = (text: string): void => {
-    if (requiresClientCertificates || !hasCertificateEntries(text)) return;
+    if (acceptsCertificates || !hasCertificateEntries(text)) return;
     logger.warn(
       'certificate-entries-ignored',
       'The "cert:" entries in the tokens file have no effect. Set tls-ca and tls-client-auth=required to request client certificates.',
@@ -213,7 +232,7 @@ export function createAuthenticator(
     },
   });
   warnIfCertificatesIgnored(tokens.current);
-  const parse = (text: string) => tokenAuthenticator(text, requiresClientCertificates);
+  const parse = (text: string) => tokenAuthenticator(text, acceptsCertificates);
   const authenticator = new ReplaceableAuthenticator(parse(tokens.current));
   tokens.onChange((text) => authenticator.replace(parse(text)));
   dependencies.onReload(() => tokens.reload());
@@ -221,8 +240,17 @@ export function createAuthenticator(
 }
 
 function checkListenersAreProtected(config: NodeConfig): void {
-  const isProtected = config.requiresAuthentication && config.tlsCert !== undefined;
-  if (isProtected || config.insecureListen) return;
+  if (config.insecureListen) return;
+  for (const { name, listen, transport, allowsAnonymous } of config.listeners) {
+    const isProtected =
+      config.requiresAuthentication && transport !== 'plaintext' && !allowsAnonymous;
+    if (isProtected || isLoopback(listen.host)) continue;
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `listener "${name}": a non-loopback address requires TLS and authentication; set ${name}=tls in listener-security and tokens-file (or super-user), or set insecure-listen`,
+    );
+  }
+  if (config.requiresAuthentication && config.tlsCert !== undefined) return;
   const listeners = {
     listen: config.listen,
     'peer-listen': config.peerListen,

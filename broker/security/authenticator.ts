@@ -27,8 +27,9 @@ export interface Principal extends Identity {
  */
 export const onBehalfOfHeader = 'highwater-on-behalf-of';
 
-/** The request headers and the verified certificate subject that a client presented. */
-export interface Credentials extends Pick<RpcCallContext, 'headers' | 'certificateSubject'> {
+/** The request headers and the verified certificate subject that a client presented, and on which listener. */
+export interface Credentials
+  extends Pick<RpcCallContext, 'headers' | 'certificateSubject' | 'listener'> {
   /** The result of a SASL exchange, which takes precedence. */
   readonly login?: Login;
 }

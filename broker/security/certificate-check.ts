@@ -31,15 +31,29 @@ export function checkNodeCertificate(
   );
 }
 
-/** Checks that the certificate covers the address that is advertised to clients. */
+/** Checks that the certificate covers the addresses that are advertised to TLS clients. */
 export function checkClientHost(pem: Buffer, config: NodeConfig): string | undefined {
   if (!config.roles.includes('broker')) return undefined;
-  return checkHosts(pem, [advertisedHost('listen', config.listen, config.advertisedListen)]);
+  const named = config.listeners
+    .filter(({ transport }) => transport !== 'plaintext')
+    .map(({ listen, advertised }) => advertisedHost('listeners', listen, advertised));
+  return checkHosts(pem, [
+    advertisedHost('listen', config.listen, config.advertisedListen),
+    ...named,
+  ]);
+}
+
+/** Whether any listener asks its clients for a certificate. */
+export function usesClientCertificates(config: NodeConfig): boolean {
+  return (
+    config.requiresClientCertificates ||
+    config.listeners.some(({ transport }) => transport === 'mtls')
+  );
 }
 
 /** True if clients with restricted roles hold certificates from the same CA as the nodes. */
 export function isSharedWithClients(config: NodeConfig): boolean {
-  return config.requiresAuthentication && config.requiresClientCertificates;
+  return config.requiresAuthentication && usesClientCertificates(config);
 }
 
 function checkValidity({ certificates }: CertificatePath, nowMs: number): string | undefined {

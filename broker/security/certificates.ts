@@ -78,11 +78,11 @@ export function usesHttps(config: NodeConfig): boolean {
 }
 
 /** TLS options for the client and HTTP listeners. */
-export function listenerTls(certificates: NodeCertificates, config: NodeConfig): ReloadableTls {
+export function listenerTls(certificates: NodeCertificates, isMutual: boolean): ReloadableTls {
   const toServerTls = ({ certificate, key, authority }: Certificates): ServerTls => ({
     certificate,
     key,
-    ...(authority && config.requiresClientCertificates ? { clientAuthority: authority } : {}),
+    ...(authority && isMutual ? { clientAuthority: authority } : {}),
   });
   return {
     get current() {
@@ -90,6 +90,21 @@ export function listenerTls(certificates: NodeCertificates, config: NodeConfig):
     },
     onReload: (listener) => certificates.onChange((next) => listener(toServerTls(next))),
   };
+}
+
+/** TLS options by listener name, undefined for those in plaintext. */
+export function namedListenerTls(
+  certificates: NodeCertificates | undefined,
+  config: NodeConfig,
+): Map<string, ReloadableTls | undefined> {
+  return new Map(
+    config.listeners.map(({ name, transport }) => [
+      name,
+      certificates && transport !== 'plaintext'
+        ? listenerTls(certificates, transport === 'mtls')
+        : undefined,
+    ]),
+  );
 }
 
 /** TLS options for a node acting as a client of its cluster. Trusts a self-signed certificate. */

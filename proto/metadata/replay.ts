@@ -21,6 +21,7 @@ import { featureLevels } from '../model/feature-levels.ts';
 import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
+import { validateListeners } from '../model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
 import { readQueueSettings } from '../model/queue-settings.ts';
 import { hasLimits, type Quota } from '../model/quotas.ts';
@@ -205,7 +206,7 @@ function registerBroker(draft: ImageDraft, value: BrokerRegistered): string | un
   if (nodeId < 1) return `invalid node ID ${nodeId}; expected 1 or greater`;
   if (!isUuid(incarnationId)) return 'the incarnation ID is not a UUID';
   if (!isUuid(storageId)) return 'the storage ID is not a UUID';
-  const error = validateAddress(value);
+  const error = validateAddress(value) ?? validateListeners(value.listeners);
   if (error !== undefined) return error;
   const before = draft.brokers.get(nodeId);
   const epoch = value.brokerEpoch === 0 ? brokerEpoch(draft.revision) : value.brokerEpoch;

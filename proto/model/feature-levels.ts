@@ -20,6 +20,7 @@ const features = {
   kafkaGroups: { level: 2, name: 'Kafka consumer groups' },
   locks: { level: 2, name: 'locks' },
   machines: { level: 2, name: 'the settings machine and shards' },
+  namedListeners: { level: 2, name: 'named listeners' },
   queues: { level: 2, name: 'queues' },
   strictCoordinatorLogs: { level: 2, name: 'strict coordinator logs' },
   tieredStorage: { level: 2, name: 'tiered topics' },

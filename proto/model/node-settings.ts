@@ -7,6 +7,7 @@ import { HighwaterError } from './errors.ts';
 import { type Address, formatHostPort, parseHostPort } from './host-port.ts';
 import { type NodeId, nodeId } from './ids.ts';
 import { limits } from './limits.ts';
+import { listenerSyntax, parseListeners } from './listeners.ts';
 import {
   formatSettingError,
   type SettingDefinition,
@@ -51,6 +52,7 @@ const optionalAddress = matching(
   /^$|^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/,
   'host:port, or empty',
 );
+const namedAddresses = matching(listenerSyntax.addresses, 'name@host:port,… with lower-case names');
 
 function define(type: SettingType, defaultValue: string | number, description: string) {
   return { type, default: String(defaultValue), description };
@@ -95,6 +97,24 @@ const definitions = {
     optionalAddress,
     '',
     'Address that clients connect to. Defaults to listen; required if that is a wildcard such as 0.0.0.0.',
+  ),
+  listeners: define(
+    namedAddresses,
+    '',
+    'Further client listeners, for networks from which the brokers have other addresses. Use the same names on every broker.',
+  ),
+  'advertised-listeners': define(
+    namedAddresses,
+    '',
+    'Address that the clients of each named listener connect to. Defaults to its address in listeners; required if that is a wildcard.',
+  ),
+  'listener-security': define(
+    matching(
+      listenerSyntax.security,
+      'name=MODE,… where MODE is plaintext, tls, mtls, plaintext+anonymous or tls+anonymous',
+    ),
+    '',
+    'Security of each named listener. Defaults to that of listen. With +anonymous, clients without credentials have the ACLs of User:ANONYMOUS.',
   ),
   'advertised-peer-listen': define(
     optionalAddress,
@@ -378,6 +398,7 @@ function toConfig(text: (name: SettingName) => string) {
     peerListen: parseAddress(text('peer-listen')),
     httpListen: parseAddress(text('http-listen')),
     advertisedListen: address('advertised-listen'),
+    listeners: parseListeners(text),
     advertisedPeerListen: address('advertised-peer-listen'),
     rack: text('rack'),
     machineName: text('machine') || undefined,

@@ -124,10 +124,19 @@ export class CallAcceptor {
     signal: AbortSignal,
     deadlineMs: number,
   ): RpcCallContext {
-    const { headers, remote, connectionClosed, certificateSubject } = call;
+    const { headers, remote, listener, connectionClosed, certificateSubject } = call;
     const soon = (callback: () => void): void =>
       this.#options.clock.soon(() => transport.schedule(callback));
-    return { headers, remote, connectionClosed, certificateSubject, signal, deadlineMs, soon };
+    return {
+      headers,
+      remote,
+      listener,
+      connectionClosed,
+      certificateSubject,
+      signal,
+      deadlineMs,
+      soon,
+    };
   }
 
   #unaryDeadlineMs(call: IncomingCall): number {

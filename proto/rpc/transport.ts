@@ -74,6 +74,7 @@ export interface IncomingCall {
   readonly path: string;
   readonly headers: RpcHeaders;
   readonly remote: string;
+  readonly listener?: string | undefined;
   readonly connectionClosed?: AbortSignal | undefined;
   readonly certificateSubject: string | undefined;
   /** The client's timeout, if it set one. */

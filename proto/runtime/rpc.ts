@@ -102,6 +102,8 @@ export interface RpcCallContext {
   readonly headers: RpcHeaders;
   /** The client's address and port. Identifies the connection; never use it for authorization. */
   readonly remote: string;
+  /** The named listener that accepted the connection. Undefined for the default one. */
+  readonly listener?: string | undefined;
   /** The same signal for all calls on a connection. Absent on the simulated network. */
   readonly connectionClosed?: AbortSignal | undefined;
   /** Subject of a verified client certificate, if any. */
@@ -143,8 +145,8 @@ export interface RpcRegistry {
 export interface RpcServer extends RpcRegistry {
   /** Serves `protocol` to the connections on this server's port that do not speak gRPC. */
   sharePort(protocol: SocketProtocol): void;
-  /** Resolves to the bound port. Register all handlers first. */
-  listen(host: string, port: number): Promise<number>;
+  /** Resolves to the bound port. Register all handlers first, then call this once per listener. */
+  listen(host: string, port: number, listener?: string): Promise<number>;
   /** Rejects new calls, gives open ones `graceMs` to finish, then cancels them. */
   stop(graceMs: number): Promise<void>;
 }

@@ -4,6 +4,8 @@ import type { MemoryBudget } from './memory-budget.ts';
 export interface ByteSocket {
   /** The peer's address and port. Identifies the connection. */
   readonly remote: string;
+  /** The named listener that accepted the connection. Undefined for the default one. */
+  readonly listener?: string | undefined;
   /** The subject of the peer's verified certificate, if any. */
   readonly certificateSubject: string | undefined;
   /** Sends the chunks uncopied. Calls `onWritten` later, unless the connection closes first. */

@@ -278,7 +278,11 @@ export class AdminApi {
     const { metadata, storage } = this.#options;
     const local = storage();
     return {
-      ...describeCluster(metadata, local?.maintenance.space.isOutOfSpace ?? false),
+      ...describeCluster(
+        metadata,
+        local?.maintenance.space.isOutOfSpace ?? false,
+        context.listener,
+      ),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
     };
   }

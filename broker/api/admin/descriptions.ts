@@ -1,5 +1,6 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
+import { viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   isColocated,
   isUnderReplicated,
@@ -54,6 +55,7 @@ export interface ClusterDescription {
 
 interface BrokerDescription
   extends Pick<BrokerImage, 'nodeId' | 'rack' | 'machine' | 'brokerEpoch'> {
+  /** Empty if the broker lacks the client's listener. */
   readonly address: string;
   readonly state: string;
   readonly leaders: number;
@@ -84,7 +86,11 @@ interface PartitionDescription extends PartitionImage {
   readonly waitingFor: string;
 }
 
-export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): ClusterDescription {
+export function describeCluster(
+  metadata: MetadataSource,
+  isDiskFull: boolean,
+  listener?: string,
+): ClusterDescription {
   const { image, activeController } = metadata;
   // An empty image would look like a healthy cluster.
   if (image.clusterId === undefined) {
@@ -108,7 +114,9 @@ export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): 
     revision: image.revision,
     controller: activeController,
     term: metadata.term,
-    brokers: Array.from(image.brokers.values(), (broker) => describeBroker(image, broker)),
+    brokers: Array.from(image.brokers.values(), (broker) =>
+      describeBroker(image, broker, listener),
+    ),
     voters: image.voters.map(({ nodeId, storageId, isLearner, ...address }) => ({
       nodeId,
       address: formatHostPort(address),
@@ -127,12 +135,17 @@ export function describeCluster(metadata: MetadataSource, isDiskFull: boolean): 
   };
 }
 
-function describeBroker(image: MetadataImage, broker: BrokerImage): BrokerDescription {
+function describeBroker(
+  image: MetadataImage,
+  broker: BrokerImage,
+  listener: string | undefined,
+): BrokerDescription {
   const { nodeId, rack, state, intent, brokerEpoch } = broker;
   const hosting = image.hosting.get(nodeId);
+  const address = viaListener(broker, listener);
   return {
     nodeId,
-    address: formatHostPort(broker),
+    address: address === undefined ? '' : formatHostPort(address),
     rack,
     machine: broker.machine,
     state: intent === 'serve' ? state : `${state}, ${intent}`,

@@ -146,7 +146,7 @@ export class GroupApi {
 
   async findCoordinator(context: RequestContext, group: string): Promise<CoordinatorAddress> {
     this.#authorize(context, 'describe', group);
-    return this.#options.coordinator.find(group);
+    return this.#options.coordinator.find(group, context.listener);
   }
 
   /** Opens the stream on which one member joins, heartbeats and receives its assignments. */

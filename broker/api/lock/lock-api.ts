@@ -51,9 +51,9 @@ export class LockApi {
   }
 
   /** The coordinator of each shard. Needs no permission, because it reveals only broker addresses. */
-  async findCoordinators(): Promise<(CoordinatorAddress | undefined)[]> {
+  async findCoordinators(listener?: string): Promise<(CoordinatorAddress | undefined)[]> {
     requireFeature(this.#options.metadata.image.featureLevel, 'locks');
-    return this.#options.lockCoordinator.findAll();
+    return this.#options.lockCoordinator.findAll(listener);
   }
 
   /** Resolves to the fencing token, or to 0 if the lock was not granted within `waitMs`. */

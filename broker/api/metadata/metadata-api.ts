@@ -93,6 +93,7 @@ export class MetadataApi {
       metadata.image,
       visibleTopics(admission, context, query.topics && new Set(query.topics)),
       brokerStatus(metadata),
+      context.listener,
     );
   }
 
@@ -214,8 +215,8 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
     // A delta cannot remove partitions from a topic, as recovery from a lost quorum may.
     const update =
       base === undefined || spansQuorumRecovery(base, image)
-        ? snapshotUpdate(image, filter, status)
-        : deltaUpdate(base, image, filter, status);
+        ? snapshotUpdate(image, filter, status, this.#context.listener)
+        : deltaUpdate(base, image, filter, status, this.#context.listener);
     // A client that is ahead ignores this image, so it cannot be the base of a delta. That delta
     // would miss topics that the client knows and that were deleted in between.
     this.#baseImage = isClientAhead ? undefined : image;

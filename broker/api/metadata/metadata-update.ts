@@ -1,5 +1,6 @@
 /** The metadata that clients see, as a snapshot or as the changes between two images. */
 
+import { allViaListener, viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { BrokerImage, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
@@ -62,6 +63,7 @@ export function snapshotUpdate(
   image: MetadataImage,
   filter: TopicFilter,
   status: BrokerStatus,
+  listener?: string,
 ): MetadataUpdate {
   const topics: TopicMetadata[] = [];
   for (const topic of image.topics.values())
@@ -69,7 +71,7 @@ export function snapshotUpdate(
   return {
     ...header(image, status),
     isSnapshot: true,
-    brokers: Array.from(image.brokers.values(), brokerMetadata),
+    brokers: allViaListener(image.brokers.values(), listener).map(brokerMetadata),
     removedBrokers: [],
     topics,
     deletedTopics: [],
@@ -81,13 +83,15 @@ export function deltaUpdate(
   image: MetadataImage,
   filter: TopicFilter,
   status: BrokerStatus,
+  listener?: string,
 ): MetadataUpdate {
   const delta = deltaBetween(before, image, (topic) => filter(topic.name));
+  const unreachable = delta.brokers.filter((broker) => viaListener(broker, listener) === undefined);
   return {
     ...header(image, status),
     isSnapshot: false,
-    brokers: delta.brokers.map(brokerMetadata),
-    removedBrokers: delta.removedBrokers,
+    brokers: allViaListener(delta.brokers, listener).map(brokerMetadata),
+    removedBrokers: [...delta.removedBrokers, ...unreachable.map(({ nodeId }) => nodeId)],
     topics: delta.topics.map(({ topic, partitions }) =>
       topicMetadata(
         topic,

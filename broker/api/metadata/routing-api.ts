@@ -1,5 +1,6 @@
 /** Routing for clients that poll for metadata instead of subscribing to it, as Kafka's do. */
 
+import { allViaListener } from '../../../proto/metadata/broker-addresses.ts';
 import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -29,7 +30,7 @@ export interface LiveCluster {
   readonly clusterId: string | undefined;
   /** The broker that serves the request. */
   readonly nodeId: NodeId;
-  /** The brokers that are not fenced. */
+  /** The brokers that are not fenced, with their addresses on the client's listener. */
   readonly brokers: readonly BrokerImage[];
 }
 
@@ -56,18 +57,18 @@ export class RoutingApi {
   }
 
   /** Needs no permission, because every client must find the brokers. */
-  cluster(): LiveCluster {
+  cluster(listener: string | undefined): LiveCluster {
     const {
       metadata: { image },
       nodeId,
     } = this.#options;
-    const brokers = [...image.brokers.values()].filter(({ state }) => state !== 'fenced');
+    const brokers = this.registeredBrokers(listener).filter(({ state }) => state !== 'fenced');
     return { clusterId: image.clusterId, nodeId, brokers };
   }
 
-  /** All brokers, including those that are fenced. */
-  registeredBrokers(): readonly BrokerImage[] {
-    return this.#options.metadata.image.brokers.values();
+  /** All brokers that have the listener, including those that are fenced. */
+  registeredBrokers(listener: string | undefined): readonly BrokerImage[] {
+    return allViaListener(this.#options.metadata.image.brokers.values(), listener);
   }
 
   /** The topics that the client may describe. */

@@ -87,7 +87,7 @@ export class TransactionApi {
     transactionalId: string,
   ): Promise<CoordinatorAddress> {
     authorizeTransaction(this.#options, context, 'describe', transactionalId);
-    return this.#options.transactions.runtime.find(transactionalId);
+    return this.#options.transactions.runtime.find(transactionalId, context.listener);
   }
 
   /** Fences earlier producers of the ID, and aborts their open transaction. */

@@ -4,10 +4,15 @@
  * failure.
  */
 
-import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { addressFacts, viaListener } from '../../../proto/metadata/broker-addresses.ts';
+import {
+  type BrokerImage,
+  type MetadataImage,
+  type TopicImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { supportsFeature } from '../../../proto/model/feature-levels.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
@@ -123,21 +128,23 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   /**
    * Finds the broker that coordinates `key`. The cluster's first call creates the internal topic.
    */
-  async find(key: string): Promise<CoordinatorAddress> {
+  async find(key: string, listener?: string): Promise<CoordinatorAddress> {
     this.#checkRegistered();
     if (this.#topic() === undefined) await this.#createTopic();
-    const address = this.#leaderAddress(this.#partitionOf(key));
+    const address = this.#leaderAddress(this.#partitionOf(key), listener);
     if (address === undefined) throw this.#noLeader();
     return address;
   }
 
   /** Like `find`, for every partition in order. A partition without a leader is undefined. */
-  async findAll(): Promise<(CoordinatorAddress | undefined)[]> {
+  async findAll(listener?: string): Promise<(CoordinatorAddress | undefined)[]> {
     this.#checkRegistered();
     if (this.#topic() === undefined) await this.#createTopic();
     const length = this.#topic()?.partitions.size;
     if (length === undefined) throw this.#noLeader();
-    return Array.from({ length }, (_, index) => this.#leaderAddress(partitionNumber(index)));
+    return Array.from({ length }, (_, index) =>
+      this.#leaderAddress(partitionNumber(index), listener),
+    );
   }
 
   /** Waits briefly if this broker may be about to coordinate `key`, but cannot serve it yet. */
@@ -171,13 +178,12 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     // A replica that has yet to apply the metadata is about to lead. One that stepped down is not.
     if (state?.leader === this.#options.nodeId && (replica?.leaderEpoch ?? -1) < state.leaderEpoch)
       throw coordinatorLoading();
-    const address = this.#leaderAddress(partition);
+    const leader = this.#leaderOf(partition);
     throw new HighwaterError(
       'NOT_COORDINATOR',
       `this broker is not the coordinator for ${subject}`,
       {
-        facts:
-          address === undefined ? {} : { leader: address.nodeId, address: formatHostPort(address) },
+        facts: leader === undefined ? {} : { leader: leader.nodeId, ...addressFacts(leader) },
       },
     );
   }
@@ -247,9 +253,17 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     return shardOfKey(key, this.partitionCount);
   }
 
-  #leaderAddress(partition: PartitionNumber): CoordinatorAddress | undefined {
+  #leaderOf(partition: PartitionNumber): BrokerImage | undefined {
     const leader = this.#topic()?.partitions.get(partition)?.leader;
-    const broker = leader === undefined ? undefined : this.#options.image().brokers.get(leader);
+    return leader === undefined ? undefined : this.#options.image().brokers.get(leader);
+  }
+
+  #leaderAddress(
+    partition: PartitionNumber,
+    listener: string | undefined,
+  ): CoordinatorAddress | undefined {
+    const leader = this.#leaderOf(partition);
+    const broker = leader && viaListener(leader, listener);
     return broker && { nodeId: broker.nodeId, host: broker.host, port: broker.port };
   }
 

@@ -6,8 +6,8 @@ import type { BrokerApi } from '../../api/broker-api.ts';
 import type { MethodRouter } from './method-router.ts';
 
 export function registerLockService(router: MethodRouter, { locks }: BrokerApi): void {
-  router.unary(lockService.findLockCoordinators, async () => ({
-    addresses: (await locks.findCoordinators()).map((found) =>
+  router.unary(lockService.findLockCoordinators, async (context) => ({
+    addresses: (await locks.findCoordinators(context.listener)).map((found) =>
       found ? formatHostPort(found) : '',
     ),
   }));

@@ -86,6 +86,7 @@ export class MethodRouter {
     return {
       credentials: call,
       connection: remote,
+      listener: call.listener,
       connectionClosed,
       timeoutMs: deadlineMs,
       signal,

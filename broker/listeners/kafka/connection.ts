@@ -83,6 +83,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#progressAtMs = this.openedAtMs;
     this.#dispatcher = new Dispatcher(options, this, {
       connection: remote,
+      listener: socket.listener,
       soon: (callback) => clock.soon(() => schedule(callback)),
     });
     const evict = (): void =>

@@ -47,7 +47,7 @@ interface Call {
 }
 
 type Response = ResponseOf<KafkaApi> | undefined;
-type Origin = Pick<IncomingRequest, 'connection' | 'soon'>;
+type Origin = Pick<IncomingRequest, 'connection' | 'listener' | 'soon'>;
 
 const defaultTimeoutMs = 30_000;
 /** A longer timer would overflow and fire at once. */
@@ -140,7 +140,7 @@ export class Dispatcher {
     run: (context: KafkaContext) => Promise<Response>,
   ): Promise<Response> {
     const { admission, clock } = this.#options;
-    const { connection, soon } = this.#origin;
+    const { connection, listener, soon } = this.#origin;
     const peer = this.#peer;
     const { credentials, hasAuthenticated } = peer.sasl;
     const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
@@ -149,7 +149,15 @@ export class Dispatcher {
     if (credentials !== undefined)
       return admission.serve(
         `Kafka/${api.name}`,
-        { credentials, connection, connectionClosed: peer.closed, timeoutMs, signal, soon },
+        {
+          credentials,
+          connection,
+          listener,
+          connectionClosed: peer.closed,
+          timeoutMs,
+          signal,
+          soon,
+        },
         start,
       );
     if (handler.isPublic)

@@ -83,7 +83,7 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
   if (served !== undefined) lastServed.set(context.peer, served);
   const nextRead = resultReader(reads);
   const nextResult = resultReader(rotate(results, -first));
-  const hints = new LeaderHints(api.routing);
+  const hints = new LeaderHints(api.routing, context.listener);
   const responses = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,

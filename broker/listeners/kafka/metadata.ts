@@ -24,8 +24,8 @@ type TopicResponse = ElementOf<Response['topics']>;
 export function registerMetadata(router: KafkaRouter, api: BrokerApi): void {
   router.register(metadataApi, {
     handle: (context, request) => describe(api, context, request),
-    fail: (error, request, { peer }) => {
-      const cluster = api.routing.cluster();
+    fail: (error, request, { peer, listener }) => {
+      const cluster = api.routing.cluster(listener);
       if (request.topics?.length && cluster.brokers.length > 0)
         return {
           ...clusterFields(cluster),
@@ -44,14 +44,14 @@ async function describe(
   context: KafkaContext,
   request: Request,
 ): Promise<Response> {
-  if (routing.cluster().brokers.length === 0)
+  if (routing.cluster(context.listener).brokers.length === 0)
     throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'this broker knows of no live broker yet');
   const wantsAll =
     request.topics === null || (context.version === 0 && request.topics.length === 0);
   const lookups = wantsAll
     ? routing.listTopics(context).map((topic) => ({ topic }))
     : await routing.findTopics(context, requestedTopics(request), request.allowAutoTopicCreation);
-  const cluster = routing.cluster();
+  const cluster = routing.cluster(context.listener);
   const live = new Set(cluster.brokers.map(({ nodeId }) => nodeId));
   const operations = (isRequested: boolean, resource: Resource) =>
     isRequested ? operationBits(admission.authorizedOperations(context, resource)) : undefined;

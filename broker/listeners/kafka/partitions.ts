@@ -59,10 +59,12 @@ export function toEndpoint({ nodeId, host, port, rack }: BrokerImage) {
 /** The leaders that one response names, so that the client can retry at once (KIP-951). */
 export class LeaderHints {
   readonly #routing: RoutingApi;
+  readonly #listener: string | undefined;
   #leaders: Set<number> | undefined;
 
-  constructor(routing: RoutingApi) {
+  constructor(routing: RoutingApi, listener: string | undefined) {
     this.#routing = routing;
+    this.#listener = listener;
   }
 
   /** Returns the `currentLeader` field for a partition that failed with `errorCode`. */
@@ -85,7 +87,7 @@ export class LeaderHints {
     return (
       leaders &&
       this.#routing
-        .cluster()
+        .cluster(this.#listener)
         .brokers.filter(({ nodeId }) => leaders.has(nodeId))
         .map(toEndpoint)
     );

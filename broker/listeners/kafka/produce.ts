@@ -9,7 +9,6 @@ import {
 } from '../../../proto/kafka/schema.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import type { RoutingApi } from '../../api/metadata/routing-api.ts';
 import type {
   PartitionWrite,
   ProduceResponse,
@@ -130,7 +129,7 @@ function produce(
   const throttleTimeMs = Math.floor(
     Math.min(api.admission.quotas.produce.delayMs(context.principal), maxThrottleTimeMs),
   );
-  return respond(pending, outline, api.routing, throttleTimeMs);
+  return respond(pending, outline, new LeaderHints(api.routing, context.listener), throttleTimeMs);
 }
 
 /** The part of the request frame from its first batch to its last. */
@@ -157,11 +156,10 @@ async function closeOnFailure(
 async function respond(
   pending: Promise<ProduceResponse>,
   outline: readonly TopicOutline[],
-  routing: RoutingApi,
+  hints: LeaderHints,
   throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
-  const hints = new LeaderHints(routing);
   const responses = outline.map(({ name, topicId, partitionCount }) => ({
     name,
     topicId,

@@ -13,14 +13,18 @@ import type { Admission } from '../../api/admission.ts';
 import { hostOf } from '../../security/access-control.ts';
 import type { Credentials, Login, Principal } from '../../security/authenticator.ts';
 import type { LoginAuthenticator } from '../../security/login/login-authenticator.ts';
-import { type AuthenticationPolicy, acceptsPasswordFrom } from '../../security/login/policy.ts';
+import {
+  type AuthenticationPolicy,
+  acceptsPasswordFrom,
+  type ListenerPolicies,
+} from '../../security/login/policy.ts';
 import { firstSaslStep, type SaslStep } from '../../security/login/sasl-mechanisms.ts';
 
 export interface SaslOptions {
   readonly admission: Admission;
   /** Undefined if authentication is off. */
   readonly logins: LoginAuthenticator | undefined;
-  readonly policy: AuthenticationPolicy;
+  readonly policyOf: ListenerPolicies;
   readonly clock: Clock;
 }
 
@@ -35,6 +39,7 @@ const failureDelayMs = 100;
 
 export class SaslSession {
   readonly #options: SaslOptions;
+  readonly #policy: AuthenticationPolicy;
   readonly #remote: string;
   readonly #closed: AbortSignal;
   #credentials: Credentials | undefined;
@@ -43,13 +48,14 @@ export class SaslSession {
 
   constructor(
     options: SaslOptions,
-    { remote, certificateSubject }: ByteSocket,
+    { remote, certificateSubject, listener }: ByteSocket,
     closed: AbortSignal,
   ) {
     this.#options = options;
+    this.#policy = options.policyOf(listener);
     this.#remote = remote;
     this.#closed = closed;
-    const credentials = { headers: {}, certificateSubject };
+    const credentials = { headers: {}, certificateSubject, listener };
     this.#principal = options.admission.tryIdentify(credentials, remote);
     if (this.#principal !== undefined) this.#credentials = credentials;
   }
@@ -81,10 +87,9 @@ export class SaslSession {
 
   /** Leaving PLAIN out stops a client before it has sent its password. */
   get mechanisms(): SaslMechanism[] {
-    const { logins, policy } = this.#options;
-    if (logins === undefined) return [];
-    return policy.saslMechanisms.filter(
-      (name) => name !== 'PLAIN' || acceptsPasswordFrom(policy, hostOf(this.#remote)),
+    if (this.#options.logins === undefined) return [];
+    return this.#policy.saslMechanisms.filter(
+      (name) => name !== 'PLAIN' || acceptsPasswordFrom(this.#policy, hostOf(this.#remote)),
     );
   }
 
@@ -140,14 +145,14 @@ export class SaslSession {
   }
 
   #logIn(login: Login): void {
-    const { admission, policy, clock } = this.#options;
+    const { admission, clock } = this.#options;
     const previous = this.#credentials?.login;
     if (previous !== undefined && previous.identity.name !== login.identity.name)
       throw new HighwaterError(
         'UNAUTHENTICATED',
         'a connection cannot change its principal; open a new one',
       );
-    const expiresAtMs = Math.min(login.expiresAtMs, clock.now() + policy.maxSessionMs);
+    const expiresAtMs = Math.min(login.expiresAtMs, clock.now() + this.#policy.maxSessionMs);
     const credentials = {
       headers: {},
       certificateSubject: undefined,

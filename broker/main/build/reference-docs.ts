@@ -14,6 +14,7 @@ import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { advertisedRoutes } from '../../listeners/kafka/routes.ts';
 import { nodeMetrics } from '../../observability/metrics/node-metrics.ts';
 import { createNodeView } from '../../observability/node-view.ts';
+import { chartSchemaDocument } from './chart-schema.ts';
 
 /** Returns the text of each page, keyed by its path in the repository. */
 export function generatedDocuments(
@@ -24,6 +25,7 @@ export function generatedDocuments(
     ['docs/reference/configuration.md', configurationDocument(topicSettings)],
     ['docs/reference/metrics.md', metricsDocument()],
     ['docs/reference/kafka-apis.md', kafkaApisDocument()],
+    ['deploy/helm/highwater/values.schema.json', chartSchemaDocument()],
   ]);
 }
 

@@ -22,6 +22,20 @@ export function authenticationPolicy(
   };
 }
 
+/** Returns the policy of a named listener, or of the default one. */
+export type ListenerPolicies = (listener: string | undefined) => AuthenticationPolicy;
+
+export function listenerPolicies(config: NodeConfig): ListenerPolicies {
+  const byDefault = authenticationPolicy(config, config.tlsCert !== undefined);
+  const named = new Map<string | undefined, AuthenticationPolicy>(
+    config.listeners.map(({ name, transport }) => [
+      name,
+      authenticationPolicy(config, transport !== 'plaintext'),
+    ]),
+  );
+  return (listener) => named.get(listener) ?? byDefault;
+}
+
 export function acceptsPasswordFrom(policy: AuthenticationPolicy, host: string): boolean {
   return policy.acceptsRemotePasswords || isLoopback(host);
 }

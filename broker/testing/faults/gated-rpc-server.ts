@@ -18,7 +18,7 @@ export function gatedRpcServer(server: RpcServer, gate: InputGate): RpcServer {
     unary: (method, handler) => server.unary(method, gatedCall(handler, gate)),
     stream: (method, handler) => server.stream(method, gatedHandler(handler, gate)),
     sharePort: (protocol) => server.sharePort(gatedProtocol(protocol, gate)),
-    listen: (host, port) => server.listen(host, port),
+    listen: (host, port, listener) => server.listen(host, port, listener),
     stop: (graceMs) => server.stop(graceMs),
   };
 }

@@ -45,6 +45,7 @@ export interface ArrivingStream {
 /** The fields of `ArrivingStream` are absent if the shims could not hook into grpc-js. */
 interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly path: string;
+  readonly listener: string | undefined;
   readonly admission: CallAdmission;
   readonly accept: AcceptCall;
   /** Request bytes that have been received but not yet delivered to a handler. */
@@ -293,6 +294,7 @@ export class GrpcServerTransport implements ServerTransport {
       path: this.#options.path,
       headers: metadataToHeaders(metadata),
       remote: this.#call.getPeer(),
+      listener: this.#options.listener,
       connectionClosed: this.#options.admission.connectionClosed(this.#options.http2Stream),
       certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),
       deadlineMs:

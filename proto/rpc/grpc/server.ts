@@ -10,7 +10,7 @@ import {
   type ServerOptions,
   setLogVerbosity,
 } from '@grpc/grpc-js';
-import type { InvariantViolation } from '../../model/invariant.ts';
+import { type InvariantViolation, invariant } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
@@ -48,6 +48,8 @@ export interface GrpcServerOptions {
   readonly logger?: Logger;
   /** Omit for plaintext. */
   readonly tls?: ServerTls;
+  /** Named listeners, in addition to the default one that `tls` applies to. */
+  readonly listeners?: readonly { readonly name: string; readonly tls: ServerTls | undefined }[];
   /** The schema to serve through reflection. Omit to disable reflection. */
   readonly schema?: SchemaFiles;
   /** The readiness that the health service reports. It does not block calls. Defaults to ready. */
@@ -83,7 +85,9 @@ export class GrpcServer implements RpcServer {
   readonly #acceptor: CallAcceptor;
   readonly #health: HealthService;
   readonly #sessions: SessionTracker;
-  readonly #port: PortAcceptor;
+  /** By listener name. */
+  readonly #ports = new Map<string | undefined, PortAcceptor>();
+  readonly #listenerByPort = new Map<number | undefined, string | undefined>();
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
   readonly #admission: CallAdmission;
@@ -94,6 +98,7 @@ export class GrpcServer implements RpcServer {
   #sharedProtocol: SocketProtocol | undefined;
   /** The HTTP/2 stream whose call grpc-js is setting up right now. */
   #arriving: ArrivingStream | undefined;
+  #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(options: GrpcServerOptions) {
@@ -127,7 +132,9 @@ export class GrpcServer implements RpcServer {
       authenticate: options.authenticate,
       onOverflow: (remote) => this.#logEviction('unauthenticated health calls', remote),
     });
-    this.#port = this.#createPortAcceptor();
+    const listeners = [{ name: undefined, tls: options.tls }, ...(options.listeners ?? [])];
+    for (const { name, tls } of listeners)
+      this.#ports.set(name, this.#createPortAcceptor(name, tls, listeners.length));
     this.#server = new Server(this.#serverOptions());
   }
 
@@ -149,7 +156,14 @@ export class GrpcServer implements RpcServer {
     this.#sharedProtocol = protocol;
   }
 
-  async listen(host: string, port: number): Promise<number> {
+  async listen(host: string, port: number, listener?: string): Promise<number> {
+    await (this.#starting ??= this.#start());
+    const boundPort = await this.#portOf(listener).listen(host, port);
+    this.#listenerByPort.set(boundPort, listener);
+    return boundPort;
+  }
+
+  async #start(): Promise<void> {
     // grpc-js prints every invalid header, which could leak a token or let any client flood the
     // log.
     if (process.env['GRPC_VERBOSITY'] === undefined) setLogVerbosity(logVerbosity.NONE);
@@ -184,17 +198,16 @@ export class GrpcServer implements RpcServer {
         },
       );
     }
-    return this.#port.listen(host, port);
   }
 
   /** New connections use these certificates. Throws INVALID_CONFIG on a plaintext server. */
-  reloadTls(tls: ServerTls): void {
-    this.#port.reloadTls(tls);
+  reloadTls(tls: ServerTls, listener?: string): void {
+    this.#portOf(listener).reloadTls(tls);
   }
 
   /** Simulates a network outage: while set, all existing and new connections are reset. */
   setUnreachable(isUnreachable: boolean): void {
-    this.#port.setUnreachable(isUnreachable);
+    for (const port of this.#ports.values()) port.setUnreachable(isUnreachable);
   }
 
   stop(graceMs: number): Promise<void> {
@@ -213,14 +226,28 @@ export class GrpcServer implements RpcServer {
     };
   }
 
-  #createPortAcceptor(): PortAcceptor {
+  #portOf(listener: string | undefined): PortAcceptor {
+    const port = this.#ports.get(listener);
+    invariant(port !== undefined, `the server was created with listener ${listener}`);
+    return port;
+  }
+
+  /** Listeners split the connection limits evenly, so a flood on one cannot lock clients out of another. */
+  #createPortAcceptor(
+    listener: string | undefined,
+    tls: ServerTls | undefined,
+    listenerCount: number,
+  ): PortAcceptor {
+    const {
+      maxConnections = limits.maxRpcConnections,
+      maxConnectionsPerAddress = limits.maxRpcConnectionsPerAddress,
+    } = this.#overrides;
     return new PortAcceptor({
       clock: this.#options.clock,
       logger: this.#logger,
-      tls: this.#options.tls,
-      maxConnections: this.#overrides.maxConnections ?? limits.maxRpcConnections,
-      maxConnectionsPerAddress:
-        this.#overrides.maxConnectionsPerAddress ?? limits.maxRpcConnectionsPerAddress,
+      tls,
+      maxConnections: Math.ceil(maxConnections / listenerCount),
+      maxConnectionsPerAddress: Math.ceil(maxConnectionsPerAddress / listenerCount),
       handshakeMs: this.#overrides.handshakeMs ?? limits.maxRpcHandshakeMs,
       onHttp2: (socket) => this.#injector?.injectConnection(socket),
       onOtherProtocol: (socket) => {
@@ -231,7 +258,8 @@ export class GrpcServer implements RpcServer {
           schedule: this.#schedulerFor(socket),
         };
         if (protocol === undefined) socket.destroy();
-        else attachSocket(socket, (accepted) => protocol.accept(accepted, resources));
+        else
+          attachSocket(socket, (accepted) => protocol.accept({ ...accepted, listener }, resources));
       },
     });
   }
@@ -244,18 +272,18 @@ export class GrpcServer implements RpcServer {
   async #stop(graceMs: number): Promise<void> {
     this.#health.stop();
     this.#acceptor.drain();
-    const closed = this.#port.stop();
+    const closed = Promise.all(Array.from(this.#ports.values(), (port) => port.stop()));
     this.#server.tryShutdown(() => undefined);
     await Promise.all([this.#acceptor.waitForIdle(graceMs), this.#sharedProtocol?.stop(graceMs)]);
     this.#acceptor.cancelAll();
     await this.#waitAtMost(finalStatusGraceMs, closed);
     this.#server.forceShutdown();
     // Even forceShutdown waits for peers to close, so a frozen client would keep the process alive.
-    this.#port.closeConnections();
+    for (const port of this.#ports.values()) port.closeConnections();
   }
 
   /** Resolves when `work` does, or after `ms`. */
-  #waitAtMost(ms: number, work: Promise<void>): Promise<void> {
+  #waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#options.clock.after(ms, resolve);
       void work.then(() => {
@@ -286,6 +314,7 @@ export class GrpcServer implements RpcServer {
     this.#arriving = undefined;
     return new GrpcServerTransport(call, {
       path,
+      listener: this.#listenerByPort.get(call.getConnectionInfo().localPort),
       accept: (incoming, transport) => this.#acceptor.accept(incoming, transport),
       requestBudget: this.#requestBudget,
       responseBudget: this.#responseBudget,

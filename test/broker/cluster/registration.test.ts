@@ -32,7 +32,11 @@ describe('broker registration', () => {
         logs,
       } as never);
       const address = { host: 'localhost', port: 9000 };
-      const request = registration.buildRequest({ clients: address, peers: address });
+      const request = registration.buildRequest({
+        clients: address,
+        listeners: [],
+        peers: address,
+      });
       const bytes = Buffer.concat(RegisterBrokerRequest.encode(request));
       expect(bytes.length).toBeLessThan(limits.maxLinkHeaderBytes - envelopeBytes);
       world.commit(world.register(2, 2, RegisterBrokerRequest.decode(bytes)));

@@ -44,6 +44,9 @@ describe('loadConfig', () => {
       HIGHWATER_ADVERTISED_PEER_LISTEN: 'a:9093',
     };
     expect(load({ ...wildcard, ...advertised }).listen).toEqual({ host: '0.0.0.0', port: 9092 });
+    expect(() => load({ HIGHWATER_LISTENERS: 'host@0.0.0.0:9095' })).toThrow(
+      'advertised-listeners (host): ',
+    );
     const nowhere = { ...wildcard, ...advertised, HIGHWATER_ADVERTISED_LISTEN: '0.0.0.0:9092' };
     expect(() => load(nowhere)).toThrow(/advertised-listen: /);
     expect(load({ ...wildcard, HIGHWATER_ROLES: 'controller' }).roles).toEqual(['controller']);

@@ -7,6 +7,8 @@ import { createNodeMachine, type NodeMachine } from '../../../broker/main/machin
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { AccessControl, createAuthenticator } from '../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
+import { isSharedWithClients } from '../../../broker/security/certificate-check.ts';
+import { listenerPolicies } from '../../../broker/security/login/policy.ts';
 import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
 import { connect } from '../../../client/connect.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
@@ -229,5 +231,34 @@ describe('the super-user settings', () => {
     expect(JSON.stringify(config.described)).not.toContain('hunter2');
     expect(() => createNodeConfig({ 'superuser-password': 'hunter2' })).toThrow('="(hidden)"');
     expect(() => createNodeConfig({ 'super-user': 'root' })).toThrow('must be set together');
+  });
+});
+
+describe('the security of a named listener on a non-loopback address', () => {
+  const configWith = (mode: string) =>
+    createNodeConfig({
+      'tls-cert': 'node.pem',
+      'tls-ca': 'ca.pem',
+      'tls-client-auth': 'none',
+      'tokens-file': 'tokens',
+      listeners: 'outside@10.0.0.1:9095',
+      'listener-security': `outside=${mode}`,
+    });
+
+  it.each(['plaintext', 'tls+anonymous'])('requires insecure-listen for %s', (mode) => {
+    const machine = { logger: recordingLogger([]), readText: () => '', onReload() {} };
+    expect(() => createAuthenticator(configWith(mode), machine)).toThrow(
+      /listener "outside".*insecure-listen/,
+    );
+  });
+
+  it('refuses passwords in plaintext, although the default listener has TLS', () => {
+    const policyOf = listenerPolicies(configWith('plaintext'));
+    expect(policyOf('outside').acceptsRemotePasswords).toBe(false);
+    expect(policyOf(undefined).acceptsRemotePasswords).toBe(true);
+  });
+
+  it('keeps the client certificates of an mtls listener off the peer port', () => {
+    expect(isSharedWithClients(configWith('mtls'))).toBe(true);
   });
 });

@@ -171,6 +171,7 @@ export class DecisionWorld {
       machine: before?.machine,
       host: 'localhost',
       port: 9000 + id,
+      listeners: [],
       peerHost: 'localhost',
       peerPort: 9100 + id,
       featureMin: 1,

@@ -54,6 +54,7 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
     rack: `rack-${id}`,
     host: 'localhost',
     port: 9000 + id,
+    listeners: [],
     peerHost: 'localhost',
     peerPort: 9100 + id,
     featureMin: 1,

@@ -373,6 +373,7 @@ class ProductionController {
       rack: '',
       host: 'localhost',
       port: 9_000,
+      listeners: [],
       peerHost: 'localhost',
       peerPort: 9_100,
       featureMin: 1,

@@ -59,10 +59,12 @@ function describeBrokers(
       'MISMATCHED_ENDPOINT_TYPE',
       'controllers do not accept clients; use bootstrap.servers',
     );
-  const cluster = routing.cluster();
+  const cluster = routing.cluster(context.listener);
   if (cluster.clusterId === undefined)
     return kafkaError('REQUEST_TIMED_OUT', 'this broker is still starting');
-  const brokers = request.includeFencedBrokers ? routing.registeredBrokers() : cluster.brokers;
+  const brokers = request.includeFencedBrokers
+    ? routing.registeredBrokers(context.listener)
+    : cluster.brokers;
   return {
     clusterId: cluster.clusterId,
     controllerId: clusterFields(cluster).controllerId,
@@ -97,7 +99,7 @@ async function describeTopics(
       false,
     ),
   );
-  const live = new Set(routing.cluster().brokers.map(({ nodeId }) => nodeId));
+  const live = new Set(routing.cluster(context.listener).brokers.map(({ nodeId }) => nodeId));
   const topics: ElementOf<TopicsResponse['topics']>[] = [];
   let capacity = Math.max(1, Math.min(request.responsePartitionLimit, maxPagePartitions));
   for (const name of names) {

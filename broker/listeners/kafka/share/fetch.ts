@@ -81,7 +81,7 @@ class ShareExchange {
     this.#worker = { queue: groupId ?? '', memberId: memberId ?? '' };
     api.queueMembership.authorize(context, this.#worker);
     this.#epoch = shareSessionEpoch;
-    this.#hints = new LeaderHints(api.routing);
+    this.#hints = new LeaderHints(api.routing, context.listener);
     this.#listed = topics.flatMap(({ topicId, partitions }) =>
       partitions.map((entry) => ({
         batches: entry.acknowledgementBatches,

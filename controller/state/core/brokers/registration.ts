@@ -21,6 +21,7 @@ import type {
   TopicId,
 } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
+import { type NamedAddress, validateListeners } from '../../../../proto/model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Rejection, rejected } from '../decision.ts';
 import { type LogTrust, releasePartitions } from './fencing.ts';
@@ -41,6 +42,7 @@ export interface Registration {
   readonly machine?: string | undefined;
   readonly host: string;
   readonly port: number;
+  readonly listeners: readonly NamedAddress[];
   readonly peerHost: string;
   readonly peerPort: number;
   readonly featureMin: number;
@@ -65,6 +67,7 @@ export function decideRegistration(
   const rejection =
     validateRequest(image, request) ??
     validateMachine(image, request) ??
+    rejectListeners(image, request) ??
     rejectDuplicate(before, request, presence);
   if (rejection !== undefined) return rejection;
 
@@ -83,6 +86,7 @@ export function decideRegistration(
       machine: request.machine,
       host,
       port,
+      listeners: request.listeners,
       peerHost,
       peerPort,
       featureMin,
@@ -215,6 +219,15 @@ function validateMachine(
     'INVALID_REQUEST',
     `the machine name has ${machine.length} characters; expected 1 to ${limits.maxMachineNameLength}`,
   );
+}
+
+function rejectListeners(image: MetadataImage, { listeners }: Registration): Rejection | undefined {
+  if (listeners.length === 0) return undefined;
+  const unsupported = featureError(image.featureLevel, 'namedListeners');
+  if (unsupported !== undefined)
+    return rejected(unsupported.code, unsupported.message, unsupported.facts);
+  const problem = validateListeners(listeners);
+  return problem === undefined ? undefined : rejected('INVALID_REQUEST', problem, {});
 }
 
 /**

@@ -1,15 +1,21 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { snapshotUpdate, splitUpdate } from '../../../../broker/api/metadata/metadata-update.ts';
+import {
+  deltaUpdate,
+  snapshotUpdate,
+  splitUpdate,
+} from '../../../../broker/api/metadata/metadata-update.ts';
 import { ConnectionPool } from '../../../../client/connection/connection-pool.ts';
 import { MetadataWatcher } from '../../../../client/metadata/metadata-watcher.ts';
 import { MetadataUpdate } from '../../../../proto/generated/highwater/v1/metadata.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
+import { DecisionWorld } from '../../../controller/state/decision-world.ts';
 import {
   after,
   clusterOf,
   nodes,
+  registered,
   state,
   theTopic,
   topicWith,
@@ -78,5 +84,26 @@ describe('splitUpdate', () => {
     expect(chunks.flatMap((chunk) => chunk.topics.map((topic) => topic.topicId))).toEqual(ids);
     expect(chunks.flatMap((chunk) => chunk.deletedTopics)).toEqual(ids);
     expect(chunks.filter((chunk) => !chunk.isContinued)).toEqual([chunks.at(-1)]);
+  });
+});
+
+describe('updates for the clients of a named listener', () => {
+  const status = { stale: false, controller: undefined };
+  const address = { host: 'example.org', port: 443 };
+  const world = new DecisionWorld([1]);
+  world.commit(world.register(2, 1, { listeners: [{ name: 'outside', ...address }] }));
+
+  it('list only the brokers that have it', () => {
+    expect(snapshotUpdate(world.image, () => true, status, 'outside').brokers).toMatchObject([
+      { nodeId: 2, ...address },
+    ]);
+  });
+
+  it('remove a broker that restarts without it', () => {
+    const restarted = after(world.image, registered(2, 2));
+    expect(deltaUpdate(world.image, restarted, () => true, status, 'outside')).toMatchObject({
+      brokers: [],
+      removedBrokers: [2],
+    });
   });
 });

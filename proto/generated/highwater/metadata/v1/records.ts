@@ -317,6 +317,8 @@ export interface BrokerRegistered {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
+  /** Needs feature level 2. */
+  readonly listeners: readonly BrokerListener[];
   /** Absent if the broker is a machine of its own. Requires feature level 2. */
   readonly machine?: string | undefined;
 }
@@ -336,6 +338,7 @@ export const BrokerRegistered = {
     if (message.peerPort !== 0) writer.uint32(88).uint32(message.peerPort);
     if (message.featureMin !== 0) writer.uint32(96).uint32(message.featureMin);
     if (message.featureMax !== 0) writer.uint32(104).uint32(message.featureMax);
+    for (const item of message.listeners) BrokerListener.write(item, writer.uint32(242).fork()).ldelim();
     if (message.machine !== undefined) writer.uint32(250).string(message.machine);
     return writer;
   },
@@ -356,6 +359,7 @@ export const BrokerRegistered = {
     let peerPort_: number = 0;
     let featureMin_: number = 0;
     let featureMax_: number = 0;
+    const listeners_: BrokerListener[] = [];
     let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -373,15 +377,54 @@ export const BrokerRegistered = {
         case 88: peerPort_ = reader.uint32(); break;
         case 96: featureMin_ = reader.uint32(); break;
         case 104: featureMax_ = reader.uint32(); break;
+        case 242: checkListLimit(listeners_.length, 'listeners'); listeners_.push(BrokerListener.read(reader, beginNested(reader))); break;
         case 250: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, machine: machine_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, listeners: listeners_, machine: machine_ };
   },
   decode(bytes: Uint8Array): BrokerRegistered {
     return decodeMessage('BrokerRegistered', bytes, (reader) => BrokerRegistered.read(reader, reader.len));
+  },
+};
+
+/** The address at which the clients of a named listener reach a broker. */
+export interface BrokerListener {
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+export const BrokerListener = {
+  write(message: BrokerListener, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    if (message.host.length > 0) writer.uint32(18).string(message.host);
+    if (message.port !== 0) writer.uint32(24).uint32(message.port);
+    return writer;
+  },
+  encode(message: BrokerListener): readonly Uint8Array[] {
+    return [BrokerListener.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BrokerListener {
+    let name_: string = '';
+    let host_: string = '';
+    let port_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        case 18: host_ = countValue(reader.string()); break;
+        case 24: port_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_, host: host_, port: port_ };
+  },
+  decode(bytes: Uint8Array): BrokerListener {
+    return decodeMessage('BrokerListener', bytes, (reader) => BrokerListener.read(reader, reader.len));
   },
 };
 

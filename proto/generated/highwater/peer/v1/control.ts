@@ -2,6 +2,7 @@
 import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, checkEnd, checkListLimit, countLongName, countValue, decodeMessage, noBytes, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../../model/offset.ts';
+import { BrokerListener } from '../../../highwater/metadata/v1/records.ts';
 
 /** The change to the semi-sync member set. UNSPECIFIED keeps the set and adds new ISR members. */
 export type SemiSyncChange = 'unspecified' | 'open' | 'settle' | 'close';
@@ -37,6 +38,8 @@ export interface RegisterBrokerRequest {
   readonly featureMax: number;
   /** Replicas with corruption below their stored end. A full list (20,000) stands for all replicas. */
   readonly damaged: readonly DamagedReplica[];
+  /** Needs feature level 2. */
+  readonly listeners: readonly BrokerListener[];
   /** Absent if the broker is a machine of its own. Requires feature level 2. */
   readonly machine?: string | undefined;
 }
@@ -58,6 +61,7 @@ export const RegisterBrokerRequest = {
     if (message.featureMin !== 0) writer.uint32(104).uint32(message.featureMin);
     if (message.featureMax !== 0) writer.uint32(112).uint32(message.featureMax);
     for (const item of message.damaged) DamagedReplica.write(item, writer.uint32(122).fork()).ldelim();
+    for (const item of message.listeners) BrokerListener.write(item, writer.uint32(258).fork()).ldelim();
     if (message.machine !== undefined) writer.uint32(266).string(message.machine);
     return writer;
   },
@@ -80,6 +84,7 @@ export const RegisterBrokerRequest = {
     let featureMin_: number = 0;
     let featureMax_: number = 0;
     const damaged_: DamagedReplica[] = [];
+    const listeners_: BrokerListener[] = [];
     let machine_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -99,12 +104,13 @@ export const RegisterBrokerRequest = {
         case 104: featureMin_ = reader.uint32(); break;
         case 112: featureMax_ = reader.uint32(); break;
         case 122: checkListLimit(damaged_.length, 'damaged'); damaged_.push(DamagedReplica.read(reader, beginNested(reader))); break;
+        case 258: checkListLimit(listeners_.length, 'listeners'); listeners_.push(BrokerListener.read(reader, beginNested(reader))); break;
         case 266: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, damaged: damaged_, machine: machine_ };
+    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, damaged: damaged_, listeners: listeners_, machine: machine_ };
   },
   decode(bytes: Uint8Array): RegisterBrokerRequest {
     return decodeMessage('RegisterBrokerRequest', bytes, (reader) => RegisterBrokerRequest.read(reader, reader.len));

@@ -125,11 +125,22 @@ describe('broker registration', () => {
     });
   });
 
+  it('rejects named listeners below feature level 2', () => {
+    const world = new DecisionWorld();
+    world.image = { ...world.image, featureLevel: 1 };
+    const listeners = [{ name: 'outside', host: 'a', port: 1 }];
+    expect(rejection(world.register(9, 1, { listeners })).message).toContain(
+      'need feature level 2',
+    );
+  });
+
   it.each([
     ['UNSUPPORTED_VERSION', { featureMin: 3, featureMax: 4 }],
     ['INVALID_REQUEST', { port: 0 }],
     ['INVALID_REQUEST', { peerPort: 70_000 }],
     ['INVALID_REQUEST', { host: '' }],
+    ['INVALID_REQUEST', { listeners: [{ name: 'outside', host: 'a', port: 0 }] }],
+    ['INVALID_REQUEST', { listeners: [{ name: '', host: 'a', port: 1 }] }],
     ['INVALID_REQUEST', { peerHost: '' }],
     ['INVALID_REQUEST', { rack: 'x'.repeat(65) }],
   ])('fails with %s for %o', (code, change) => {

@@ -1,0 +1,88 @@
+/**
+ * Writes to a new topic with Highwater's client and with kafkajs until SIGTERM, and prints "sent"
+ * after each round. A consumer group must then have received every record. Any failed send ends the
+ * process with an error.
+ *
+ * Arguments: BROKER TOPIC [USER PASSWORD CA-FILE]
+ */
+import { readFileSync } from 'node:fs';
+import { createConnection, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import kafkajs from 'kafkajs';
+import { connect } from '../../../client/index.ts';
+
+const [broker = '', topic = '', user, password = '', caFile = ''] = process.argv.slice(2);
+const partitions = [0, 1, 2, 3];
+const ca = user === undefined ? '' : readFileSync(caFile);
+const stopping = new AbortController();
+process.once('SIGTERM', () => stopping.abort());
+
+// Forwards ports as Docker does on its host.
+for (const mapping of process.env['PUBLISHED_PORTS']?.split(',').filter(Boolean) ?? []) {
+  const [host, port, targetPort, target] = mapping.split(':');
+  createServer((socket) =>
+    pipeline(socket, createConnection(Number(targetPort), target), socket, () => undefined),
+  )
+    .listen(Number(port), host)
+    .unref();
+}
+
+const hw = await connect({
+  brokers: [broker],
+  ...(user !== undefined && { user, password, tls: { authority: ca } }),
+});
+await hw.admin.createTopic({ name: topic, partitions: partitions.length, replicationFactor: 3 });
+const producer = hw.producer();
+const kafka = new kafkajs.Kafka({
+  brokers: [broker],
+  logLevel: kafkajs.logLevel.NOTHING,
+  // By default, kafkajs gives up before a DNS record expires.
+  retry: { retries: 30, maxRetryTime: 2000 },
+  ...(user !== undefined && {
+    ssl: { ca },
+    sasl: { mechanism: 'scram-sha-512', username: user, password },
+  }),
+}).producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner });
+await kafka.connect();
+
+const unread = new Set<string | undefined>();
+const consumer = hw.consumer({ group: topic, topics: [topic], from: 'earliest' });
+void consumer.run((record) => void unread.delete(record.text()));
+
+async function write(
+  client: string,
+  send: (records: { partition: number; value: string }[]) => Promise<unknown>,
+): Promise<void> {
+  let slowestMs = 0;
+  let round = 0;
+  for (; !stopping.signal.aborted; round++) {
+    const records = partitions.map((partition) => ({
+      partition,
+      value: `${client} ${round} ${partition}`,
+    }));
+    for (const { value } of records) unread.add(value);
+    const startMs = Date.now();
+    await send(records);
+    slowestMs = Math.max(slowestMs, Date.now() - startMs);
+    process.stdout.write(`${client} sent\n`);
+    await sleep(500);
+  }
+  process.stdout.write(
+    `${topic}, ${client}: ${round * partitions.length} records, slowest ${slowestMs} ms\n`,
+  );
+}
+
+await Promise.all([
+  write('highwater', (records) =>
+    Promise.all(records.map((record) => producer.send({ topic, ...record }))),
+  ),
+  write('kafkajs', (messages) => kafka.send({ topic, messages })),
+]);
+const deadlineMs = Date.now() + 60_000;
+while (unread.size > 0) {
+  if (Date.now() > deadlineMs)
+    throw new Error(`${unread.size} acknowledged records were not consumed`);
+  await sleep(100);
+}
+await Promise.all([kafka.disconnect(), hw.close()]);
