@@ -70,6 +70,7 @@ async function prepare(client: Client): Promise<void> {
     const policy = ['delete', 'compact', 'compact,delete'][at] ?? '';
     const config = { 'cleanup.policy': policy, 'segment.bytes': '4096', 'retention.ms': '60000' };
     await client.admin.createTopic({ name, partitions: 3, config });
+    await client.admin.createQueue({ name, topics: [name] });
   }
   const producer = client.producer();
   for (const value of ['a', 'b', 'c']) await producer.send({ topic: 'kept', value });

@@ -7,7 +7,8 @@ import type protobuf from 'protobufjs';
 import type { LockGuard, TransactionInfo } from '../../../client/index.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { leaderRateSetting } from '../../../proto/model/broker-settings.ts';
-import type { SettingType } from '../../../proto/model/setting.ts';
+import { queueSettings } from '../../../proto/model/queue-settings.ts';
+import type { SettingDefinition, SettingType } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { mutate } from '../mutate.ts';
@@ -15,7 +16,7 @@ import { type FuzzRandom, oneOf, several } from '../random.ts';
 import { repairBatch } from '../targets/record-batch.ts';
 import { type FieldOverride, sampleMessage } from '../targets/sample-messages.ts';
 
-/** The topics that fuzzed requests may modify or delete. */
+/** The topics that fuzzed requests may modify or delete. Each has a queue of the same name. */
 export const topicNames = ['one', 'two', 'three'];
 export const groupNames = ['red', 'green'];
 /**
@@ -44,6 +45,8 @@ export function plausibleValues(
   const byName: Readonly<Record<string, () => unknown>> = {
     topic: () => topic,
     name: () => topic,
+    queue: () => topic,
+    member_id: () => oneOf(random, members),
     topic_id: () => topicId,
     topics: () => several(random.below(3), () => oneOf(random, topicNames)),
     topic_pattern: () => maybe(oneOf(random, ['t.*', '.*', '(', 'one|two'])),
@@ -107,8 +110,11 @@ function messageValues(
   };
   return {
     'AlterBrokerRequest.set': () => ({ [leaderRateSetting]: '1000000' }),
+    'AlterQueueRequest.set': () => settings(random, queueSettings),
     'AlterUserRequest.set': () => oneOf(random, [null, [credential]]),
     'AlterUserRequest.remove': () => oneOf(random, [null, [credential.mechanism]]),
+    'CreateQueueRequest.name': () => oneOf(random, [...topicNames, ...groupNames]),
+    'CreateQueueRequest.config': () => ({ 'queue.topics': oneOf(random, topicNames) }),
     'EndTransactionRequest.transaction': () => undefined,
     'FencePartitionRequest.guard': () => undefined,
     'InitTransactionsRequest.timeout_ms': () => oneOf(random, [1_000, 10_000]),
@@ -128,8 +134,11 @@ function requestId(random: FuzzRandom): string {
   return `00000000-0000-4000-8000-${String(random.below(500)).padStart(12, '0')}`;
 }
 
-function settings(random: FuzzRandom): Record<string, string> {
-  const rows = several(random.below(4), () => oneOf(random, settable));
+function settings(
+  random: FuzzRandom,
+  definitions: readonly SettingDefinition[] = settable,
+): Record<string, string> {
+  const rows = several(random.below(4), () => oneOf(random, definitions));
   return Object.fromEntries(
     rows.map(({ name, type }) => [name, oneOf(random, boundaryValues(type))]),
   );
