@@ -4,6 +4,7 @@
  */
 
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
+import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -369,7 +370,6 @@ export interface DeadLetterOptions {
   readonly topic: string;
 }
 
-const headerPrefix = 'highwater.dead-letter.';
 /** Longer messages and stack traces are truncated. */
 const maxErrorLength = 4_096;
 /** The message length in the brief variant, which omits the stack trace. */
@@ -402,7 +402,7 @@ function buildDeadLetters(
     stack: stack.slice(0, maxErrorLength),
   };
   const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
-  const kept = record.headers.filter(({ key }) => !key.startsWith(headerPrefix));
+  const kept = record.headers.filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix));
   return [full, brief, {}].map((facts) => ({
     topic,
     key: record.key,
@@ -412,5 +412,5 @@ function buildDeadLetters(
 }
 
 function prefixHeader([name, value]: readonly [string, string]): [string, string] {
-  return [`${headerPrefix}${name}`, value];
+  return [`${deadLetterHeaderPrefix}${name}`, value];
 }

@@ -29,6 +29,7 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'bucket-block': async () => (await import('./targets/bucket.ts')).blockTarget,
   'journal-block': async () => (await import('./targets/stored-files.ts')).journalBlockTarget,
   'checked-file': async () => (await import('./targets/stored-files.ts')).checkedFileTarget,
+  'queue-records': async () => (await import('./targets/messages.ts')).queueRecordsTarget,
   'lock-records': async () => (await import('./targets/messages.ts')).lockRecordsTarget,
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
   'consumer-protocol': async () =>

@@ -20,6 +20,7 @@ import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
+import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import { importMutant } from './mutants.ts';
 
@@ -184,6 +185,13 @@ export const harnesses: readonly Harness[] = [
     areas: ['kafka-group'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
       assertNoViolation(await module.simulateCluster(seed, { variants: ['kafka-groups'] })),
+    ),
+  },
+  {
+    name: 'queue-workload',
+    areas: ['queue'],
+    load: loader<typeof Queues>('test/sim/scenarios/queue-workload.ts', (module, seed) =>
+      module.simulateQueueWorkload(seed),
     ),
   },
   {

@@ -13,6 +13,7 @@ import { leaseMutants } from './patches/lease.ts';
 import { lockMutants } from './patches/lock.ts';
 import { placementMutants } from './patches/placement.ts';
 import { producerMutants } from './patches/producer.ts';
+import { queueMutants } from './patches/queue.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
 import { replicationMutants } from './patches/replication.ts';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...groupMutants,
   ...kafkaGroupMutants,
   ...lockMutants,
+  ...queueMutants,
   ...producerMutants,
   ...storageMutants,
   ...tieringMutants,

@@ -45,6 +45,7 @@ const { values } = parseToolOptions(usage, {
     bridged: { type: 'boolean', default: false },
     machines: { type: 'boolean', default: false },
     'kafka-groups': { type: 'boolean', default: false },
+    queues: { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     acls: { type: 'boolean', default: false },
     tiered: { type: 'boolean', default: false },

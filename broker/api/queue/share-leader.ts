@@ -155,6 +155,13 @@ export class ShareLeader {
     return share !== undefined && !this.isClosed && share.counts[kind] > 0 && share.capacity > 0;
   }
 
+  /** Whether so many records wait that later ones must stay in the log. */
+  get isFull(): boolean {
+    return (
+      this.#memory.used >= (this.#options.memory.isFull ? guaranteedMemoryBytes : maxMemoryBytes)
+    );
+  }
+
   /** Whether records may be ready that this leader has not found yet. */
   get isCatchingUp(): boolean {
     return (
@@ -370,8 +377,7 @@ export class ShareLeader {
       share.changedBlockCount > maxUnstoredBlocks
     )
       return false;
-    if (share.memoryBytes >= (this.#options.memory.isFull ? guaranteedMemoryBytes : maxMemoryBytes))
-      return false;
+    if (this.isFull) return false;
     const { ready, blocked } = share.counts;
     const readAhead = Math.min(readAheadRecords, readAheadBytes / this.source.recordBytes);
     return ready + blocked < readAhead || (share.isStarved && this.#receivers.size > 0);

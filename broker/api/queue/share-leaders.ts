@@ -47,11 +47,12 @@ export class ShareLeaders {
   readonly #options: ShareLeadersOptions & ShareLeaderOptions;
   readonly #leaders = new Map<string, ShareLeader>();
   readonly #timer: DeadlineTimer;
+  readonly #log: RateLimitedLogger;
   /** Set when a configured partition may be led here without being open. */
   #needsOpening = false;
 
   constructor(options: ShareLeadersOptions) {
-    const log = new RateLimitedLogger(options.logger, options.clock, {
+    this.#log = new RateLimitedLogger(options.logger, options.clock, {
       windowMs: 60_000,
       overflow: 'count',
     });
@@ -62,7 +63,7 @@ export class ShareLeaders {
       memory: new MemoryBudget(maxMemoryBytes),
       onDropped: (leader, dropped) => this.#reportDropped(leader, dropped),
       onTaskFailed: ({ queue, ref }, task, { code, message }) =>
-        log.warn(
+        this.#log.warn(
           'queue-task-failed',
           taskFailures[task],
           { queue: queue.name, ...ref, task, code, error: message },
@@ -142,12 +143,18 @@ export class ShareLeaders {
 
   #sweep(): void {
     for (const [key, leader] of this.#leaders) {
-      if (!leader.isClosed) {
-        leader.retry();
+      if (leader.isClosed) {
+        this.#leaders.delete(key);
+        this.#needsOpening = true;
         continue;
       }
-      this.#leaders.delete(key);
-      this.#needsOpening ||= leader.share === undefined;
+      leader.retry();
+      if (leader.isFull)
+        this.#log.warn(
+          'queue-memory-full',
+          'Too many records of a queue wait for their time or key. Later records are not delivered until some finish.',
+          { queue: leader.queue.name, ...leader.ref },
+        );
     }
     if (this.#needsOpening) this.#openConfigured();
     this.#needsOpening = false;

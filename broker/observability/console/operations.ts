@@ -11,18 +11,14 @@ import {
   parseAcl,
   parseNamePattern,
 } from '../../../proto/model/acls.ts';
+import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { quotaLimitNames } from '../../../proto/model/quotas.ts';
 import type { ConsoleCallOptions, ConsoleClient, ConsoleRecord } from './console-client.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
 import { listQueues } from './queue-pages.ts';
-import {
-  deadLetterPrefix,
-  deadLetterSource,
-  maxDecodedHeaders,
-  readRecord,
-} from './record-pages.ts';
+import { deadLetterSource, maxDecodedHeaders, readRecord } from './record-pages.ts';
 import type { RequestFields } from './request-fields.ts';
 import { listTransactions } from './transaction-pages.ts';
 
@@ -189,14 +185,14 @@ async function sendBack(
   if (source === undefined || headers.length < letter.headerCount())
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `cannot send back the record at offset ${letter.offset}: it needs ${deadLetterPrefix}topic and .partition headers, and at most ${maxDecodedHeaders} headers in total`,
+      `cannot send back the record at offset ${letter.offset}: it needs ${deadLetterHeaderPrefix}topic and .partition headers, and at most ${maxDecodedHeaders} headers in total`,
     );
   return produce(client, limits, {
     ...source,
     key: letter.key(),
     value: letter.value(),
     headers: headers
-      .filter(({ key }) => !key.startsWith(deadLetterPrefix))
+      .filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix))
       .map(({ key, value }) => [key, value]),
   });
 }

@@ -5,6 +5,7 @@
 
 import type { FieldView, RecordsResponse, RecordView } from '../../../proto/console/messages.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
+import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RecordCursor, RecordHeader } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -46,7 +47,6 @@ const searchBytesPerSecond = 16 * 1024 * 1024;
 const itemOverheadBytes = 64;
 /** Decoding allocates an object per header, which could take gigabytes without a limit. */
 export const maxDecodedHeaders = 1_000;
-export const deadLetterPrefix = 'highwater.dead-letter.';
 
 /** Parses URL query parameters, or throws INVALID_REQUEST. */
 export function parseRecordsQuery(params: URLSearchParams): RecordsQuery {
@@ -220,7 +220,7 @@ export function deadLetterSource(
   headers: readonly RecordHeader[],
 ): { readonly topic: string; readonly partition: number } | undefined {
   const read = (name: string): string =>
-    headers.find(({ key }) => key === deadLetterPrefix + name)?.value?.toString() ?? '';
+    headers.find(({ key }) => key === deadLetterHeaderPrefix + name)?.value?.toString() ?? '';
   const [topic, partition] = [read('topic'), read('partition')];
   return isTopicName(topic) && /^\d{1,9}$/.test(partition)
     ? { topic, partition: Number(partition) }

@@ -1,4 +1,5 @@
 /** Fuzz targets for protobuf messages and the record formats built on them. */
+
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -8,12 +9,19 @@ import {
 } from '../../../broker/coordinator/group/record-codec.ts';
 import { claimRemoval, type LockRecord } from '../../../broker/coordinator/lock/core/lock-table.ts';
 import { lockMachine } from '../../../broker/coordinator/lock/lock-machine.ts';
+import type { QueueRecord } from '../../../broker/coordinator/queue/core/share-store.ts';
+import { queueMachine } from '../../../broker/coordinator/queue/queue-machine.ts';
+import type {
+  StateMachine,
+  StoredRecord,
+} from '../../../broker/coordinator/runtime/state-machine.ts';
 import {
   decodeTransactionRecord,
   encodeTransactionRecord,
 } from '../../../broker/coordinator/transaction/record-codec.ts';
 import { StoredTransaction } from '../../../proto/generated/highwater/transaction/v1/records.ts';
 import { encodeRecords } from '../../../proto/metadata/records.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import {
   decodeErrorDetails,
   type ErrorInfo,
@@ -183,23 +191,46 @@ export const lockRecordsTarget: FuzzTarget = {
       { kind: 'counter', lastToken: 8n },
       lockMachine.noOp,
     ];
-    return records.map(encodeLockRecord);
+    return records.map((record) => joinStored(lockMachine.encode(record)));
   },
-  check(input) {
-    const decode = (bytes: Buffer) => {
-      const end = 3 + 256 * (bytes[1] ?? 0) + (bytes[2] ?? 0);
-      return lockMachine.decode(
-        bytes.subarray(3, end),
-        bytes[0] === 0 ? null : bytes.subarray(end),
-      );
-    };
-    checkDecoder({ decode, encode: encodeLockRecord }, input);
-  },
+  check: (input) => checkMachine(lockMachine, input),
 };
 
+export const queueRecordsTarget: FuzzTarget = {
+  name: 'queue-records',
+  async seeds() {
+    const share = 'queue/topic/0';
+    const position = {
+      startOffset: offset(3),
+      scanOffset: offset(300),
+      scanEpoch: leaderEpoch(2),
+      deadCount: 1,
+    };
+    const records: QueueRecord[] = [
+      {
+        kind: 'head',
+        share,
+        head: { leaderEpoch: 2, session: 's', sequence: 9, revision: 40, position },
+      },
+      { kind: 'head', share, head: undefined },
+      { kind: 'block', share, block: 1, value: Buffer.of(10, 2, 16, 1) },
+      queueMachine.noOp,
+    ];
+    return records.map((record) => joinStored(queueMachine.encode(record)));
+  },
+  check: (input) => checkMachine(queueMachine, input),
+};
+
+function checkMachine<Change>(machine: StateMachine<unknown, Change>, input: Buffer): void {
+  const decode = (bytes: Buffer) => {
+    const end = 3 + 256 * (bytes[1] ?? 0) + (bytes[2] ?? 0);
+    return machine.decode(bytes.subarray(3, end), bytes[0] === 0 ? null : bytes.subarray(end));
+  };
+  checkDecoder({ decode, encode: (record: Change) => joinStored(machine.encode(record)) }, input);
+}
+
 /** The first byte distinguishes a tombstone from an empty value. */
-function encodeLockRecord(record: LockRecord): Buffer {
-  const { key, value } = lockMachine.encode(record);
+function joinStored({ key, value }: StoredRecord): Buffer {
   return Buffer.concat([
     Buffer.of(value === null ? 0 : 1, key.length >> 8),
     joinKeyValue(key, value ?? Buffer.alloc(0)),

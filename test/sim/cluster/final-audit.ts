@@ -16,6 +16,7 @@ import { type Ledger, mayBeAt, type SentRecord } from './clients/ledger.ts';
 import type { SeenRecords } from './clients/reader.ts';
 import { auditCompacted, type KeyedRecord } from './compacted-audit.ts';
 import type { SimCluster } from './sim-cluster.ts';
+import { queueTopics } from './variants/queues.ts';
 
 const readMs = 20_000;
 const repairMs = 30_000;
@@ -38,6 +39,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
   for (const { topic, state } of cluster.partitions()) {
     if (cluster.swarm.transactions?.topics.some(({ name }) => name === topic.name)) continue;
     if (topic.isInternal || topic.name === guardedTopic) continue;
+    if (Object.values(queueTopics).includes(topic.name)) continue;
     const sent = clients.ledgerFor(topic);
     if (sent === undefined && !isHalted)
       throw new Violation('audit', `topic ${topic.name} has an ID that no client created`);

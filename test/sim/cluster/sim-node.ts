@@ -83,6 +83,10 @@ export class SimNode {
     return this.#clock?.now() ?? 0;
   }
 
+  get wallMs(): number {
+    return this.#clock?.wall() ?? 0;
+  }
+
   get replicas(): Iterable<PartitionDriver> {
     return this.running?.broker?.replicas() ?? [];
   }

@@ -8,6 +8,7 @@ import { ClusterClients } from './clients/cluster-clients.ts';
 import { converge, expectStable, halted } from './convergence.ts';
 import { ClusterFaults } from './faults.ts';
 import { auditReplicas } from './final-audit.ts';
+import { SimQueues } from './queues/workload.ts';
 import { nothingLeftOut, type Reduction, reduceSwarm } from './reduction.ts';
 import { SimCluster } from './sim-cluster.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './swarm.ts';
@@ -51,6 +52,8 @@ export async function simulateCluster(
   try {
     for (const node of cluster.nodes) node.start();
     await world.time.complete(clients.start(), bootstrapTimeoutMs);
+    const queues = swarm.usesQueues ? new SimQueues(cluster) : undefined;
+    if (queues !== undefined) await world.time.complete(queues.start(), bootstrapTimeoutMs);
     const locks = swarm.usesLocks ? new SimLocks(cluster) : undefined;
     if (locks !== undefined) await world.time.complete(locks.start(), bootstrapTimeoutMs);
     const faults = new ClusterFaults(cluster, reduction.faults);
@@ -63,6 +66,7 @@ export async function simulateCluster(
     faults.heal();
     tiering?.heal();
     acls?.stop();
+    queues?.stop();
     locks?.stop();
     void unclean?.electWhereHalted();
     if (swarm.losesQuorum === true) await loseAndRecoverQuorum(cluster);
@@ -77,6 +81,7 @@ export async function simulateCluster(
     if (swarm.isOnlyDelayed && !hadIncompleteShutdown) clients.ledger.guaranteeAllLevels();
     if (tiering !== undefined) await tiering.settle();
     await auditReplicas(cluster, clients);
+    if (queues !== undefined) await queues.audit();
     if (locks !== undefined) await locks.audit();
     if (seed % stabilityCheckEvery === 0 && !world.reached.has(halted)) await expectStable(cluster);
   } catch (caught) {

@@ -137,6 +137,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly isOnlyDelayed?: boolean;
   /** Leaders change constantly, and nodes cut off from the controllers catch up by snapshot. */
   readonly skipsChanges?: boolean;
+  /** Unreliable workers share a queue. */
+  readonly usesQueues?: boolean;
   /** Clients compete for a lock and write with its token. */
   readonly usesLocks?: boolean;
   /** Size of the change history that a controller keeps for brokers. Never drawn at random. */

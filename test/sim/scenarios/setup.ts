@@ -22,6 +22,7 @@ export function createCluster(
       | 'snapshots'
       | 'partitionsAtOnce'
       | 'bounds'
+      | 'coordinators'
       | 'settings'
       | 'tiering'
       | 'hasRacks'

@@ -7,9 +7,9 @@ import type { BrokerApi } from '../../../../broker/api/broker-api.ts';
 import { noTopicId } from '../../../../broker/api/hosted-partitions.ts';
 import type { KafkaContext } from '../../../../broker/listeners/kafka/router.ts';
 import { createKafkaRouter } from '../../../../broker/listeners/kafka/routes.ts';
-import { deadLetterPrefix } from '../../../../broker/observability/console/record-pages.ts';
 import { parseRole } from '../../../../broker/security/core/acl-index.ts';
 import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
+import { deliveryService } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { transactionService } from '../../../../proto/generated/highwater/v1/transaction.ts';
 import {
@@ -22,6 +22,7 @@ import {
   produceApi,
 } from '../../../../proto/kafka/messages/records.ts';
 import { txnOffsetCommitApi } from '../../../../proto/kafka/messages/transactions.ts';
+import { deadLetterHeaderPrefix } from '../../../../proto/model/delivery.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
@@ -46,7 +47,10 @@ beforeAll(async () => {
   await root.admin.createTopic({ name: 'orders', partitions: 1 });
   const { topicId } = await root.admin.createTopic({ name: 'classified', partitions: 1 });
   secrets = new RegExp(`classified|${topicId}`);
-  const headers = { [`${deadLetterPrefix}topic`]: 'orders', [`${deadLetterPrefix}partition`]: '0' };
+  const headers = {
+    [`${deadLetterHeaderPrefix}topic`]: 'orders',
+    [`${deadLetterHeaderPrefix}partition`]: '0',
+  };
   for (const topic of ['orders', 'classified']) {
     await root.producer().send({ topic, value: 'x', headers });
     for (const group of ['billing', 'classified'])
@@ -168,6 +172,27 @@ describe('a hidden topic', () => {
     ];
     for (const row of rows)
       expect(JSON.stringify(await row.send(node, 'tenant'), readable)).not.toContain('classified');
+  });
+
+  it('cannot be received from or acknowledged through a queue that the client may read', async () => {
+    await node.root.admin.createQueue({ name: 'errands', topics: ['classified'] });
+    await node.setAcls(acl('read group errands'));
+    const { topicId } = await node.root.admin.describeTopic('classified');
+    const request = {
+      queue: 'errands',
+      memberId: 'm',
+      partitions: [
+        { topicId: topicId as TopicId, partition: partitionNumber(0), acknowledgements: [] },
+      ],
+    };
+    for (const row of [
+      grpc(deliveryService.receive, request),
+      grpc(deliveryService.acknowledge, request),
+    ]) {
+      const response = JSON.stringify(await row.send(node, 'tenant'), readable);
+      expect(response).toContain('PERMISSION_DENIED');
+      expect(response).not.toContain('classified');
+    }
   });
 
   it('is left out of ListPartitionReassignments', async () => {

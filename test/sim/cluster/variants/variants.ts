@@ -9,6 +9,7 @@ import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
 import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
+import { queueGoals, withQueues } from './queues.ts';
 import { skippingChanges } from './skipping.ts';
 import { tieredGoals, withTiering } from './tiered.ts';
 import { withTransactions } from './transactions.ts';
@@ -71,6 +72,11 @@ export const variants = {
     // These two fault models may lose committed group state, which the checker does not model.
     reshape: (swarm) => ({ ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean }),
     goals: kafkaGroupGoals,
+  },
+  queues: {
+    description: 'add a queue whose workers stall, vanish, retry and acknowledge late',
+    reshape: withQueues,
+    goals: queueGoals,
   },
   locks: {
     description: 'add clients that compete for a lock, pause, and write with stale tokens',

@@ -1,0 +1,115 @@
+/** Checks what the workers of a queue observed in one partition against S31 to S33. */
+import { Violation, type World } from '../world.ts';
+
+/** A job's value. */
+export interface JobSpec {
+  readonly id: number;
+  /** Set only if the queue orders by key. */
+  readonly key?: string | undefined;
+  readonly dueMs: number;
+  readonly isAborted?: boolean;
+}
+
+export interface ObservedDelivery {
+  readonly offset: number;
+  readonly spec: JobSpec;
+  /** When the worker asked. The record was acquired between then and its arrival. */
+  readonly askedAtMs: number;
+  /** The share partition that served the request, if that is certain. */
+  readonly leader: object | undefined;
+  /** The acquisition lasts at least this long. The worker lowers it when it lets go. */
+  heldUntilMs: number;
+  /** When the worker sent an acceptance that may have taken effect. */
+  acceptedAtMs?: number | undefined;
+}
+
+interface JobHistory {
+  readonly spec: JobSpec;
+  readonly deliveries: ObservedDelivery[];
+  firstReceivedAtMs: number;
+  confirmedAtMs: number;
+}
+
+export class QueueHistory {
+  readonly #world: World;
+  readonly #jobs = new Map<number, JobHistory>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  onProduced(offset: number, spec: JobSpec): void {
+    this.#job(offset, spec);
+  }
+
+  /** `latestWallMs` is the latest time that any broker's clock has shown. */
+  onDelivered(delivery: ObservedDelivery, latestWallMs: number): void {
+    const { offset, spec, askedAtMs, leader } = delivery;
+    const nowMs = this.#world.time.now();
+    const job = this.#job(offset, spec);
+    const fail = (rule: string, how: string) =>
+      this.#world.fail(rule, `offset ${offset} was delivered ${how}`);
+    if (spec.isAborted) fail('S28', 'although its transaction aborted');
+    if (job.confirmedAtMs < askedAtMs) fail('S31', 'after its acknowledgement was confirmed');
+    if (spec.dueMs > latestWallMs) fail('S33', `${spec.dueMs - latestWallMs} ms early`);
+    if (
+      leader !== undefined &&
+      job.deliveries.some(
+        (other) =>
+          other.leader === leader && nowMs < Math.min(other.heldUntilMs, delivery.heldUntilMs),
+      )
+    )
+      fail('S33', 'while it was acquired');
+    for (const [later, other] of spec.key === undefined ? [] : this.#jobs)
+      if (later > offset && other.spec.key === spec.key && other.firstReceivedAtMs < askedAtMs)
+        fail('S33', `after offset ${later} of the same key`);
+    if (
+      leader !== undefined &&
+      job.deliveries.some((other) => other.leader && other.leader !== leader)
+    )
+      this.#world.reach('job redelivered by a new leader');
+    job.deliveries.push(delivery);
+    job.firstReceivedAtMs = Math.min(job.firstReceivedAtMs, nowMs);
+  }
+
+  /** The broker has said that the record is finished. */
+  onConfirmed({ offset, spec }: ObservedDelivery): void {
+    const job = this.#job(offset, spec);
+    job.confirmedAtMs = Math.min(job.confirmedAtMs, this.#world.time.now());
+  }
+
+  /** Call it once the queue's start has reached the end of the log. */
+  audit(deadIds: ReadonlySet<number>, droppedBelow: number): void {
+    const keyFreeAtMs = new Map<string | undefined, number>();
+    for (const [offset, { spec, deliveries, firstReceivedAtMs }] of [...this.#jobs].sort(
+      ([a], [b]) => a - b,
+    )) {
+      if (firstReceivedAtMs < (keyFreeAtMs.get(spec.key) ?? 0))
+        throw new Violation(
+          'S33',
+          `offset ${offset} was delivered before the previous record of its key was finished`,
+        );
+      if (deadIds.has(spec.id) || offset < droppedBelow) continue;
+      const acceptances = deliveries.flatMap(({ acceptedAtMs }) => acceptedAtMs ?? []);
+      if (acceptances.length === 0)
+        throw new Violation(
+          'S32',
+          `offset ${offset} was not accepted, dead-lettered or reported as dropped`,
+        );
+      if (spec.key !== undefined) keyFreeAtMs.set(spec.key, Math.min(...acceptances));
+    }
+  }
+
+  #job(offset: number, spec: JobSpec): JobHistory {
+    const job = this.#jobs.get(offset) ?? {
+      spec,
+      deliveries: [],
+      firstReceivedAtMs: Infinity,
+      confirmedAtMs: Infinity,
+    };
+    this.#jobs.set(offset, job);
+    if (job.spec.id !== spec.id)
+      this.#world.fail('S32', `offset ${offset} holds both job ${job.spec.id} and job ${spec.id}`);
+    return job;
+  }
+}

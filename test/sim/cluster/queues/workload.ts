@@ -1,0 +1,348 @@
+/** A producer, unreliable workers and an operator, all on one partition of a queue. */
+
+import { ShareLeader } from '../../../../broker/api/queue/share-leader.ts';
+import { type Client, openClient } from '../../../../client/client.ts';
+import type { Producer } from '../../../../client/producer/producer.ts';
+import { topicNamed } from '../../../../proto/metadata/image.ts';
+import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
+import { type Disposition, deliverAtHeader } from '../../../../proto/model/delivery.ts';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
+import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import { waitUntil } from '../../../../proto/runtime/wait-until.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import { type JobSpec, type ObservedDelivery, QueueHistory } from '../../checkers/queue-history.ts';
+import { choose, formatError, Violation } from '../../world.ts';
+import { halted } from '../convergence.ts';
+import { SimCluster } from '../sim-cluster.ts';
+import { SimNode } from '../sim-node.ts';
+import { queueTopics } from '../variants/queues.ts';
+import { acknowledgementOf, type RawJob, RawWorker } from './raw-worker.ts';
+
+type Held = RawJob & ObservedDelivery;
+
+const queue = 'chores';
+const lockMs = 400;
+const auditMs = 120_000;
+const drainMs = 30_000;
+const jobsPartition = { topic: queueTopics.jobs, partition: 0 };
+const dispositions: readonly Disposition[] = [
+  'accept',
+  'accept',
+  'accept',
+  'accept',
+  'accept',
+  'release',
+  'release',
+  'reject',
+  'renew',
+  'return',
+];
+const deliberateAbort = new HighwaterError('TRANSACTION_ABORTED', 'aborted by the workload');
+
+export class SimQueues {
+  readonly #cluster: SimCluster;
+  readonly #random: SeededRandom;
+  readonly #history: QueueHistory;
+  readonly #plan: Readonly<Record<'isOrdered' | 'hasTransactions' | 'deletesRecords', boolean>>;
+  #phase: 'running' | 'draining' | 'stopped' = 'running';
+  #client: Client | undefined;
+  #writers: Promise<unknown> = Promise.resolve();
+  #latestWallMs = 0;
+  #jobCount = 0;
+  #producedEnd = 0;
+  #deletedBelow = 0;
+
+  constructor(cluster: SimCluster, random = cluster.world.random.fork('queues')) {
+    this.#cluster = cluster;
+    this.#random = random;
+    this.#history = new QueueHistory(cluster.world);
+    this.#plan = {
+      isOrdered: random.below(2) === 0,
+      hasTransactions: random.below(3) === 0,
+      deletesRecords: random.below(4) === 0,
+    };
+  }
+
+  async start(): Promise<void> {
+    const cluster = this.#cluster;
+    const { world, brokers } = cluster;
+    world.watch({
+      name: 'wall clocks',
+      check: () => {
+        for (const { wallMs } of brokers) this.#latestWallMs = Math.max(this.#latestWallMs, wallMs);
+      },
+    });
+    while (brokers.some(({ id }) => cluster.image.brokers.get(id) === undefined))
+      await world.sleep(50);
+    const client = await openClient(cluster.clientRuntime('queue-client'), {
+      brokers: cluster.addresses,
+      connectTimeoutMs: auditMs,
+    });
+    this.#client = client;
+    const layout = {
+      partitions: 1,
+      replicationFactor: Math.min(3, brokers.length),
+      config: { 'replica.lag.time.max.ms': '1000' },
+    };
+    const [jobs] = await Promise.all([
+      client.admin.createTopic({ name: queueTopics.jobs, ...layout }),
+      client.admin.createTopic({ name: queueTopics.dead, ...layout }),
+    ]);
+    await client.admin.createQueue({
+      name: queue,
+      topics: [queueTopics.jobs],
+      deadLetter: queueTopics.dead,
+      lockMs,
+      attempts: choose(this.#random, [1, 3, 5]),
+      backoff: { minMs: choose(this.#random, [0, 50]), maxMs: 200 },
+      delays: true,
+      order: this.#plan.isOrdered ? 'key' : 'none',
+    });
+    const report = (caught: unknown) => world.fail('queues', formatError(caught));
+    const partition = { topicId: topicId(jobs.topicId), partition: partitionNumber(0) };
+    this.#writers = Promise.all([this.#produce(client), this.#operate(client)]).catch(report);
+    for (const name of ['worker-1', 'worker-2', 'worker-3'])
+      this.#work(
+        new RawWorker(cluster, queue, name, partition),
+        client.producer({ transactionTimeoutMs: 1_000 }),
+      ).catch(report);
+  }
+
+  /** Ends the production of jobs. From now on the workers accept everything. */
+  stop(): void {
+    this.#phase = 'draining';
+  }
+
+  async audit(): Promise<void> {
+    const { world } = this.#cluster;
+    if (this.#client !== undefined && !world.reached.has(halted))
+      await world.time.complete(this.#audit(this.#client), auditMs);
+    this.#phase = 'stopped';
+  }
+
+  async #audit(client: Client): Promise<void> {
+    const { world, brokers } = this.#cluster;
+    await this.#writers;
+    // A leader whose clock is behind its predecessor's would wait out the difference.
+    for (const node of brokers)
+      node.jumpWall(Math.max(0, Math.floor(this.#latestWallMs - node.wallMs)));
+    const stats = () => this.#shareLeaderOn(this.#leader)?.stats();
+    const isDrained = () =>
+      (stats()?.startOffset ?? -1) >= Math.max(this.#producedEnd, stats()?.endOffset ?? 0);
+    if (
+      !(await waitUntil(isDrained, {
+        clock: world.time.clock,
+        deadlineMs: world.time.now() + drainMs,
+        pollMs: 50,
+      }))
+    )
+      throw new Violation(
+        'L12',
+        `the queue did not finish its records: ${JSON.stringify(stats())}`,
+      );
+    const deadIds = new Set<number>();
+    for await (const letter of client.reader({
+      topic: queueTopics.dead,
+      from: 'earliest',
+      follow: false,
+      level: 'linearizable',
+    })) {
+      deadIds.add(parseSpec(String(letter.value)).id);
+      world.reach('job dead-lettered');
+    }
+    this.#history.audit(
+      deadIds,
+      world.reached.has('queue-records-dropped') ? this.#deletedBelow : 0,
+    );
+    world.reach('queue audited');
+  }
+
+  async #produce(client: Client): Promise<void> {
+    const random = this.#random;
+    const producer = client.producer({ deliveryTimeoutMs: 2_000, transactionTimeoutMs: 1_000 });
+    const send = async (target: Pick<Producer, 'send'>, spec: JobSpec) => {
+      const receipt = await target.send({
+        ...jobsPartition,
+        key: spec.key ?? null,
+        value: JSON.stringify(spec),
+        headers: { [deliverAtHeader]: String(spec.dueMs) },
+      });
+      if (spec.isAborted) throw deliberateAbort;
+      this.#history.onProduced(Number(receipt.offset), spec);
+      this.#producedEnd = Math.max(this.#producedEnd, Number(receipt.offset) + 1);
+    };
+    while (this.#phase === 'running') {
+      // Enough records to span several blocks of the stored state.
+      await Promise.all(
+        Array.from({ length: choose(random, [1, 10, 60]) }, () =>
+          send(producer, this.#drawJob()).catch(tolerate),
+        ),
+      );
+      if (this.#plan.hasTransactions && random.below(6) === 0)
+        await producer
+          .transaction((transaction) => send(transaction, { ...this.#drawJob(), isAborted: true }))
+          .catch(tolerate);
+      await this.#cluster.world.sleep(random.below(700));
+    }
+  }
+
+  #drawJob(): JobSpec {
+    const random = this.#random;
+    return {
+      id: this.#jobCount++,
+      key: this.#plan.isOrdered && random.below(2) === 0 ? `key-${random.below(30)}` : undefined,
+      dueMs:
+        random.below(8) === 0
+          ? Math.floor(this.#leader?.wallMs ?? 0) + choose(random, [200, 800])
+          : 0,
+    };
+  }
+
+  /** A worker stays with its broker until a call fails, so deposed leaders are asked too. */
+  async #work(worker: RawWorker, producer: Producer): Promise<void> {
+    const { world } = this.#cluster;
+    while (this.#phase !== 'stopped') {
+      try {
+        const jobs = await this.#receive(worker);
+        if (jobs.length === 0) worker.findLeader();
+        else if (this.#phase === 'running') await this.#handle(worker, producer, jobs);
+        else await this.#acknowledge(worker, jobs, () => 'accept');
+      } catch (caught) {
+        tolerate(caught);
+        await world.sleep(150);
+        worker.findLeader();
+      }
+    }
+  }
+
+  async #receive(worker: RawWorker): Promise<Held[]> {
+    const { world } = this.#cluster;
+    const node = this.#cluster.node(worker.nodeId);
+    const [askedAtMs, before] = [world.time.now(), this.#shareLeaderOn(node)];
+    const jobs = await worker.receive({
+      waitMs: 1_000,
+      maxRecords: this.#phase === 'running' ? choose(this.#random, [2, 10, 40]) : 0,
+    });
+    const leader = before === this.#shareLeaderOn(node) ? before : undefined;
+    world.note(
+      `received from n${worker.nodeId}: ${jobs.map(({ offset, attempt }) => `${offset}#${attempt}`).join(' ')}`,
+    );
+    return jobs.map((job) => {
+      // A broker's clock may run 1% fast.
+      const held = {
+        ...job,
+        spec: parseSpec(job.value),
+        askedAtMs,
+        leader,
+        heldUntilMs: askedAtMs + 0.98 * lockMs,
+      };
+      this.#history.onDelivered(held, this.#latestWallMs);
+      return held;
+    });
+  }
+
+  async #handle(worker: RawWorker, producer: Producer, jobs: Held[]): Promise<void> {
+    const random = this.#random;
+    // The longest pause makes the acknowledgement race with the lock's expiry.
+    await this.#cluster.world.sleep(
+      choose(random, [20, 50, 100, 100, lockMs - 20]) + random.below(40),
+    );
+    if (random.below(15) === 0) return;
+    if (this.#plan.hasTransactions && random.below(2) === 0)
+      return this.#transact(worker, producer, jobs);
+    await this.#acknowledge(worker, jobs, () => choose(random, dispositions));
+    if (random.below(4) === 0) await this.#acknowledge(worker, jobs, () => 'accept');
+  }
+
+  async #acknowledge(worker: RawWorker, jobs: Held[], decide: () => Disposition): Promise<void> {
+    const { world } = this.#cluster;
+    const sent = jobs.map((job) => ({
+      job,
+      disposition: decide(),
+      acceptedBefore: job.acceptedAtMs,
+    }));
+    for (const { job, disposition } of sent) {
+      if (disposition !== 'renew') job.heldUntilMs = 0;
+      if (disposition === 'accept') job.acceptedAtMs ??= world.time.now();
+    }
+    const refused = await worker.acknowledge(
+      sent.map(({ job, disposition }) => acknowledgementOf(job, disposition)),
+    );
+    const outcomes = sent.map(({ job, disposition, acceptedBefore }) => {
+      const outcome =
+        refused.find(
+          ({ firstOffset, lastOffset }) => firstOffset <= job.offset && job.offset <= lastOffset,
+        )?.code ?? disposition;
+      world.reach(`job ${outcome}`);
+      if (outcome !== disposition) job.acceptedAtMs = acceptedBefore;
+      if (['accept', 'reject', 'RECORD_FINISHED'].includes(outcome)) this.#history.onConfirmed(job);
+      return `${job.offset} ${outcome}`;
+    });
+    world.note(`acknowledged ${outcomes.join(', ')}`);
+  }
+
+  async #transact(worker: RawWorker, producer: Producer, jobs: Held[]): Promise<void> {
+    const { world } = this.#cluster;
+    for (const job of jobs) job.heldUntilMs = 0;
+    await producer.transaction((transaction) =>
+      worker.acceptIn(transaction, jobs, async () => {
+        await world.sleep(this.#random.below(lockMs));
+        if (this.#random.below(3) === 0) throw deliberateAbort;
+        for (const job of jobs) job.acceptedAtMs ??= world.time.now();
+      }),
+    );
+    for (const job of jobs) this.#history.onConfirmed(job);
+    world.reach('job accepted in a transaction');
+  }
+
+  /** Crashes alone would rarely hit the few partitions that matter here. */
+  async #operate({ admin }: Client): Promise<void> {
+    const { world, brokers, image, swarm } = this.#cluster;
+    const random = this.#random;
+    const shard = {
+      topic: queuesTopic,
+      partition: shardOfKey(
+        image.queues.get(queue)?.queueId ?? '',
+        swarm.coordinators?.partitions ?? 1,
+      ),
+    };
+    for (
+      await world.sleep(500);
+      this.#phase === 'running';
+      await world.sleep(random.below(2_500))
+    ) {
+      await admin
+        .elect(choose(random, [jobsPartition, shard]), {
+          leader: choose(random, brokers).id,
+          timeoutMs: 500,
+        })
+        .catch(tolerate);
+      if (!this.#plan.deletesRecords || random.below(3) > 0) continue;
+      this.#deletedBelow = Math.max(this.#deletedBelow, this.#producedEnd - random.below(30));
+      await admin
+        .deleteRecords({ ...jobsPartition, before: BigInt(this.#deletedBelow) }, { timeoutMs: 500 })
+        .catch(tolerate);
+    }
+  }
+
+  get #leader(): SimNode | undefined {
+    return this.#cluster.node(
+      topicNamed(this.#cluster.image, queueTopics.jobs)?.partitions.get(partitionNumber(0))
+        ?.leader ?? 0,
+    );
+  }
+
+  #shareLeaderOn(node: SimNode | undefined): ShareLeader | undefined {
+    return node?.running?.broker?.shareLeaders().find((leader) => leader.queue.name === queue);
+  }
+}
+
+function parseSpec(value: string): JobSpec {
+  return JSON.parse(value) as JobSpec;
+}
+
+/** Faults make calls fail, but never with a bug. */
+function tolerate(caught: unknown): void {
+  if (HighwaterError.from(caught).code === 'INTERNAL') throw caught;
+}
