@@ -123,7 +123,7 @@ const libraries = [
   restrict(
     'http',
     '^(node:)?(http|https|http2)$',
-    ['^broker/listeners/http/', compositionRoots],
+    ['^broker/listeners/http/', '^proto/runtime/node/object-store/', compositionRoots],
     'the HTTP listener',
   ),
   restrict(

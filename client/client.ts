@@ -150,6 +150,14 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * For the restore commands, which make calls that are not part of the public API.
+   * @internal
+   */
+  get context(): ClientContext {
+    return this.#context;
+  }
+
+  /**
    * The last connection error while no broker is reachable, otherwise undefined. The client keeps
    * retrying.
    */

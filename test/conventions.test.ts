@@ -23,7 +23,8 @@ describe('source files', () => {
 
   it.each([
     ['markers of unfinished work', /\b(TODO|FIXME|XXX)\b/],
-    ['other terms for leader and follower', /\b(master|slave)\b/i],
+    // Except in the command-line flags of other programs.
+    ['other terms for leader and follower', /(?<!'-)\b(master|slave)\b/i],
     ['suppressed type errors', /@ts-(ignore|nocheck|expect-error)/],
     ['suppressed lint rules', /(oxlint|eslint)-disable/],
     ['focused or unfinished tests', /\b(it|test|describe)\.(only|todo|fails)\b/],

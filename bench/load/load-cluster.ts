@@ -238,7 +238,7 @@ export function startLoadClient(): Worker<LoadRequest, LoadResponse> {
 }
 
 /** CPU seconds of several processes since their start. */
-function cpuSecondsOfAll(processes: Iterable<{ readonly pid: number }>): number {
+export function cpuSecondsOfAll(processes: Iterable<{ readonly pid: number }>): number {
   let seconds = 0;
   for (const { pid } of processes) seconds += cpuSecondsOf(pid);
   return seconds;

@@ -80,6 +80,7 @@ interface AdminChanges {
       config: ReadonlyMap<string, string>;
       assignment: readonly { readonly replicas: readonly NodeId[] }[];
       validateOnly: boolean;
+      takeover?: { topicId: TopicId; leaderEpoch: number; nextProducerId: number } | undefined;
     },
     { topicId: TopicId }
   >;

@@ -1,6 +1,6 @@
 /** Wires up the broker role: cluster membership, replication and the client services. */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import type { ClusterId, IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
@@ -10,6 +10,8 @@ import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
 import { ShareLeader } from '../api/queue/share-leader.ts';
 import { queueHost, ShareLeaders } from '../api/queue/share-leaders.ts';
+import { BackupWriter } from '../backup/backup-writer.ts';
+import { ClusterBackup } from '../backup/cluster-backup.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
@@ -73,6 +75,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
+  readonly backupIntervalMs: number;
   readonly transactions: Pick<TransactionCoordinatorOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
   readonly autoCreateTopics: boolean;
   readonly settings: readonly SettingDescription[];
@@ -93,6 +96,7 @@ export class BrokerRole {
   #locks: LockCoordinator | undefined;
   #queues: QueueCoordinator | undefined;
   #shareLeaders: ShareLeaders | undefined;
+  #backups: BackupWriter | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -186,6 +190,10 @@ export class BrokerRole {
     return this.#transactions?.stats();
   }
 
+  backupLags(): ReturnType<BackupWriter['lags']> {
+    return this.#backups?.lags() ?? [];
+  }
+
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
   serve(server: RpcServer, policyOf: ListenerPolicies): void {
     const { nodeId, machine, directory, access } = this.#options;
@@ -213,6 +221,7 @@ export class BrokerRole {
     };
     const calls = new BrokerCalls({ ...peers, nodeId, random, metadata });
     const coordinators = this.#startCoordinators(controller, calls, () => api.shareLeaders);
+    this.#startBackups(directory.identity.clusterId, coordinators.coordinator);
     const api: BrokerApi = createBrokerApi({
       logger,
       nodeId,
@@ -302,6 +311,22 @@ export class BrokerRole {
     };
   }
 
+  #startBackups(clusterId: ClusterId, groups: GroupCoordinator): void {
+    const { nodeId, machine, backupIntervalMs } = this.#options;
+    const { objectStore, clock, logger } = machine;
+    if (objectStore === undefined) return;
+    this.#backups = new BackupWriter({
+      nodeId,
+      clock,
+      logger,
+      groups,
+      backup: new ClusterBackup(objectStore, clusterId),
+      intervalMs: backupIntervalMs,
+      image: () => this.metadata.image,
+      replicas: () => this.replicas(),
+    });
+  }
+
   /** Starts registration and metadata updates. Call it once the listeners are bound. */
   start(addresses: AdvertisedAddresses): void {
     this.#cluster.start(addresses);
@@ -327,6 +352,7 @@ export class BrokerRole {
 
   /** Stops immediately, without notifying the controller. */
   close(): void {
+    this.#backups?.close();
     this.#groups?.close();
     this.#transactions?.close();
     this.#locks?.close();

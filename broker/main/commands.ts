@@ -44,6 +44,11 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/topic.ts')).topicDeleteCommand,
   },
   {
+    name: 'topic restore',
+    summary: 'Rebuild a topic and its group offsets from a bucket.',
+    load: async () => (await import('./backup-commands.ts')).topicRestoreCommand,
+  },
+  {
     name: 'produce',
     summary: 'Write the lines of standard input as records.',
     load: async () => (await import('../../client/cli/commands/produce.ts')).produceCommand,
@@ -260,6 +265,11 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('./recover-command.ts')).clusterRecoverCommand,
   },
   {
+    name: 'cluster restore',
+    summary: 'Rebuild topics, group offsets, users and ACLs from a bucket.',
+    load: async () => (await import('./backup-commands.ts')).clusterRestoreCommand,
+  },
+  {
     name: 'cluster features',
     summary: 'Show or upgrade the feature level.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterFeaturesCommand,
@@ -273,6 +283,11 @@ export const commands: readonly LazyCommand[] = [
     name: 'log verify',
     summary: 'Check the logs of a stopped node for corruption.',
     load: async () => (await import('./log-commands.ts')).logVerifyCommand,
+  },
+  {
+    name: 'storage verify',
+    summary: 'Check a bucket for missing and corrupt objects.',
+    load: async () => (await import('./backup-commands.ts')).storageVerifyCommand,
   },
   {
     name: 'bench produce',

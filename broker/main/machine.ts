@@ -23,6 +23,7 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
+import { openObjectStore } from '../../proto/runtime/node/object-store/open.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
@@ -131,6 +132,9 @@ export function createNodeMachine(
     random: nodeRandom,
     fileSystem: files,
     keyValue: stores,
+    objectStore: config.roles.includes('broker')
+      ? config.remoteStorage && openObjectStore(config.remoteStorage, environment)
+      : undefined,
     logger,
     ...(['warn', 'error'].includes(config.logLevel) && {
       auditLogger: pinoLogger('info').logger.with({ node: config.nodeId }),

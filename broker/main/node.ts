@@ -15,6 +15,7 @@ import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { checkQuorumAddresses, type NodeConfig } from '../../proto/model/node-settings.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { joinOrBootstrap } from '../cluster/bootstrap.ts';
 import { ensureStorageId } from '../cluster/bootstrap-file.ts';
@@ -56,6 +57,7 @@ interface RoleContext extends DirectoryIdentity {
 
 /** At shutdown, streams end once all responses are sent. This limits the wait for slow readers. */
 const responseDrainMs = 1_000;
+const remoteStorageCheckMs = 2_000;
 
 /**
  * Resolves once the node is listening, which may be before it is ready. `signal` cancels the wait
@@ -124,6 +126,7 @@ class NodeLifecycle {
     this.#directory = directory;
     directory.assertIdentity(undefined, nodeId);
     checkQuorumAddresses(config);
+    await checkRemoteStorage(machine);
 
     // Serve health checks first. Bootstrap and log recovery can take long enough for a supervisor
     // to assume that the node is dead.
@@ -264,6 +267,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
+      backupIntervalMs: config.backupIntervalMs,
       transactions: config.transactions,
       autoCreateTopics: config.autoCreateTopics,
       settings: config.described,
@@ -313,10 +317,31 @@ class NodeLifecycle {
   }
 
   async #release(): Promise<void> {
+    this.#machine.objectStore?.close();
     await this.#http?.close();
     await this.#endpoint?.close();
     await this.#stores?.meta.close();
     await this.#stores?.index.close();
     await this.#directory?.release();
   }
+}
+
+/**
+ * Refuses a store that lacks conditional writes. A slow or failing one must not stop the node, and is
+ * checked again before anything is written to it.
+ */
+async function checkRemoteStorage({ objectStore, clock, logger }: Machine): Promise<void> {
+  const checking = objectStore?.check?.();
+  if (checking === undefined) return;
+  const failure = await new Promise<unknown>((resolve) => {
+    const timer = clock.after(remoteStorageCheckMs, () =>
+      resolve(`it did not respond within ${remoteStorageCheckMs} ms`),
+    );
+    void checking.then(resolve, resolve).finally(() => timer.cancel());
+  });
+  if (failure === undefined) return;
+  const { message } = HighwaterError.from(failure);
+  if (failure instanceof ObjectStoreError && failure.kind === 'unsupported')
+    throw new HighwaterError('INVALID_CONFIG', `remote-storage: ${message}`);
+  logger.warn('remote-storage-unavailable', `Uploads will wait for the remote storage: ${message}`);
 }

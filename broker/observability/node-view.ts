@@ -34,6 +34,7 @@ interface ObservedBroker {
   readonly tiering: { readonly counts: TieringCounts };
   /** Undefined until the broker has registered and caught up with the metadata. */
   readonly replicaManager: ReplicaManager | undefined;
+  backupLags(): ReturnType<NodeView['backupLags']>;
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
@@ -92,6 +93,8 @@ export interface NodeView {
   shareLeaders(): readonly ShareLeader[];
   /** Undefined until the node hosts replicas. */
   maintenance(): Pick<LogMaintenance, 'counts' | 'space'> | undefined;
+  /** How long each kind of backup is overdue. Empty without remote storage. */
+  backupLags(): readonly (readonly [kind: string, lagMs: number])[];
   isReady(): boolean;
   isActiveController(): boolean;
   /** Counts voters that have been silent for `forMs`. Always 0 except on the quorum leader. */
@@ -138,6 +141,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     transactions: () => broker?.transactions(),
     shareLeaders: () => broker?.shareLeaders() ?? [],
     maintenance: () => broker?.replicaManager?.maintenance,
+    backupLags: () => broker?.backupLags() ?? [],
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,
     unresponsiveVoters: (forMs) => controller?.unresponsiveVoters(forMs) ?? 0,

@@ -3,7 +3,8 @@
  * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
  * @module highwater/testing
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
@@ -222,7 +223,8 @@ export class Cluster implements AsyncDisposable {
     // The close takes a tick each to be sent, received and answered.
     for (let tick = 0; tick < 3; tick++) await yieldToEventLoop(nodeClock);
     await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
-    if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
+    if (this.#options.data === undefined)
+      await rm(this.#directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
   /** Runs `operation` once the node's previous operation has settled. */

@@ -30,8 +30,19 @@ export interface PartitionStats {
   readonly logStart: bigint | undefined;
   /** The offset after the last committed record. */
   readonly highWatermark: bigint | undefined;
-  /** The size of the leader's log. */
+  /** The size of the log on the leader's disk. */
   readonly sizeBytes: number | undefined;
+  /** The part in remote storage, if the topic is tiered. */
+  readonly remote?: {
+    /** The size of the uploaded records, including those that are still on the brokers too. */
+    readonly sizeBytes: number;
+    /** Records below this offset are read from the bucket. */
+    readonly localStart: bigint;
+    /** The offset after the last uploaded record. */
+    readonly uploadedEnd: bigint;
+    /** How long the oldest committed record has been waiting for its upload. */
+    readonly uploadLagMs: number;
+  };
 }
 
 /**
@@ -45,6 +56,8 @@ export interface TopicStats {
   readonly sizeBytes: number | undefined;
   /** The size of all replicas on the responding brokers. */
   readonly diskBytes: number;
+  /** The size in remote storage, as far as the leaders reported it. Absent unless the topic is tiered. */
+  readonly remoteBytes?: number;
   /** The number of retained offsets, including compacted ones. Undefined if any are unknown. */
   readonly records: number | undefined;
   /** Bytes accepted from producers. */
@@ -144,10 +157,12 @@ function combineReports(topic: TopicView, byNode: ReadonlyMap<number, TopicLogs>
   const logs = [...led.values()];
   const hasSizes = logs.length === topic.partitions.length;
   const hasOffsets = hasSizes && logs.every(({ highWatermark }) => highWatermark !== undefined);
+  const remotes = logs.flatMap(({ remote }) => remote ?? []);
   return {
     name: topic.name,
     sizeBytes: hasSizes ? sum(logs, (log) => log.sizeBytes) : undefined,
     diskBytes: sum(reports, (report) => sum(report.logs, (log) => log.sizeBytes)),
+    ...(remotes.length > 0 && { remoteBytes: sum(remotes, (remote) => remote.sizeBytes) }),
     records: hasOffsets ? sum(logs, (log) => (log.highWatermark ?? 0) - log.logStart) : undefined,
     producedBytes: sum(reports, (report) => report.producedBytes),
     producedRecords: sum(reports, (report) => report.producedRecords),
@@ -160,6 +175,13 @@ function combineReports(topic: TopicView, byNode: ReadonlyMap<number, TopicLogs>
         logStart: log && BigInt(log.logStart),
         highWatermark: log?.highWatermark === undefined ? undefined : BigInt(log.highWatermark),
         sizeBytes: log?.sizeBytes,
+        ...(log?.remote && {
+          remote: withJson({
+            ...log.remote,
+            localStart: BigInt(log.remote.localStart),
+            uploadedEnd: BigInt(log.remote.uploadedEnd),
+          }),
+        }),
       });
     }),
   };

@@ -302,6 +302,12 @@ export function formatCommitNote(
   return parts.join('; ');
 }
 
+/** Drops the parts of a note that refer to leader epochs. Other clients' notes are unchanged. */
+export function withoutEpochs(note: string): string {
+  const count = notePattern.exec(note)?.[1];
+  return count === undefined ? note : formatCommitNote(Number(count));
+}
+
 /** The note's finished records, still encoded. */
 export function parseFinished(note: string): string {
   return notePattern.exec(note)?.[4] ?? '';

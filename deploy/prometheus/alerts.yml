@@ -121,6 +121,20 @@ groups:
           severity: warning
         annotations:
           summary: "At the current rate, the log disk is full within four hours. See highwater_topic_size_bytes for the largest topics."
+      - alert: HighwaterUploadsLagging
+        expr: max by (topic) (highwater_remote_upload_lag_seconds) > 600
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records have waited ten minutes for their upload, so disks fill up and a restore would lose them. The leader's log says why."
+      - alert: HighwaterBackupLagging
+        expr: max by (kind) (highwater_backup_lag_seconds) > 600
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs."
       - alert: HighwaterTransactionStalled
         expr: max(highwater_transaction_oldest_seconds) > 300
         for: 1m

@@ -251,6 +251,8 @@ export interface BrokerUsage {
 export interface TopicUsage {
   readonly topic: string;
   readonly sizeBytes: number;
+  /** The size in remote storage of the tiered partitions that the broker leads. */
+  readonly remoteBytes?: number | undefined;
   readonly recordsIn: number;
   readonly bytesIn: number;
   readonly bytesOut: number;

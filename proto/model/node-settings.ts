@@ -16,6 +16,7 @@ import {
   unknownSetting,
   validateSetting,
 } from './setting.ts';
+import { parseStorageUrl } from './storage-url.ts';
 import { saslMechanisms } from './users.ts';
 
 const KiB = 1024;
@@ -220,6 +221,16 @@ const definitions = {
     2 * MiB,
     'Rate at which flushed log data is re-read to detect corruption. 0 disables scrubbing.',
   ),
+  'remote-storage': define(
+    matching(/^.*$/s, 'an s3:// or file:// URL, or empty'),
+    '',
+    'Bucket for tiered topics and backups, the same on every broker: s3://bucket/prefix, with optional region and endpoint parameters, or file:///path. "highwater dev" and highwater/testing use a local directory.',
+  ),
+  'backup-interval-ms': define(
+    ms(100, dayMs),
+    30_000,
+    'Interval between copies of the metadata and group offsets to remote-storage.',
+  ),
   'auto-create-topics': define(
     oneOf('on', 'off'),
     'off',
@@ -423,6 +434,11 @@ function toConfig(text: (name: SettingName) => string) {
     cleanerMemoryBytes: number('cleaner-memory-bytes'),
     reassignmentBytesPerSecond: number('reassignment-bytes-per-second'),
     scrubBytesPerSecond: number('scrub-bytes-per-second'),
+    remoteStorage:
+      text('remote-storage') === ''
+        ? undefined
+        : parseStorageUrl(text('remote-storage'), 'remote-storage'),
+    backupIntervalMs: number('backup-interval-ms'),
     logLevel: text('log-level') as 'debug' | 'info' | 'warn' | 'error' | 'silent',
     tlsCert: path('tls-cert'),
     tlsKey: path('tls-key'),

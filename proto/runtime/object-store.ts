@@ -10,6 +10,8 @@
 export interface ObjectStore {
   /** The location, for messages. It never contains credentials. */
   readonly url: string;
+  /** Tests that the store honours conditions, if that is in doubt. No write succeeds until it does. */
+  check?(): Promise<void>;
   /** Reads an object or a part of it. Resolves to undefined if the object does not exist. */
   get(key: string, options?: GetOptions): Promise<StoredObject | undefined>;
   /**

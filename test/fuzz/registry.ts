@@ -34,6 +34,8 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
   'group-records': async () => (await import('./targets/messages.ts')).groupRecordsTarget,
   'consumer-protocol': async () =>
     (await import('./targets/consumer-protocol.ts')).consumerProtocolTarget,
+  'backup-copy': async () => (await import('./targets/backups.ts')).backupCopyTarget,
+  'storage-text': async () => (await import('./targets/backups.ts')).storageTextTarget,
   'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
   'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
   'console-fields': async () => (await import('./targets/console-fields.ts')).consoleFieldsTarget,

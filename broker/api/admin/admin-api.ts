@@ -26,6 +26,7 @@ import type {
   VoterLiveness,
 } from '../controller-gateway.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
@@ -49,6 +50,7 @@ import {
   type TopicUsage,
   usageByTopic,
 } from './log-usage.ts';
+import { type RestoreRecordsRequest, restoreRecords } from './restore-records.ts';
 
 export interface AdminApiOptions {
   readonly nodeId: NodeId;
@@ -56,6 +58,7 @@ export interface AdminApiOptions {
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
+  readonly inspector: BatchInspector;
   readonly clock: Clock;
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
@@ -98,6 +101,7 @@ const requiredPermission: {
 const hasLevelTwoOptions: {
   readonly [Kind in ClusterChangeKind]?: (request: AdminChange<Kind>) => boolean;
 } = {
+  createTopic: ({ takeover }) => takeover !== undefined,
   deleteTopic: ({ topicId }) => topicId !== undefined,
   alterTopic: ({ resetOthers, lists, validateOnly }) =>
     resetOthers === true || lists !== undefined || validateOnly === true,
@@ -149,9 +153,7 @@ export class AdminApi {
     // Permission to create on the cluster covers every topic name.
     if (kind !== 'createTopic' || !admission.allows(context, 'create', { kind: 'cluster' }))
       admission.authorize(context, ...requiredPermission[kind](request));
-    // The controller cannot check this, because brokers create internal topics with the same
-    // request.
-    if (kind === 'createTopic') checkNotInternal((request as AdminChange<'createTopic'>).name);
+    if (kind === 'createTopic') this.#checkCreation(context, request as AdminChange<'createTopic'>);
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
     if (newTopicSettings[kind]?.(request).get('remote.storage.enable') === 'true')
@@ -264,6 +266,18 @@ export class AdminApi {
     );
   }
 
+  /** Must be sent to the partition's leader. */
+  async restoreRecords(context: RequestContext, request: RestoreRecordsRequest): Promise<void> {
+    const { admission, metadata, clock } = this.#options;
+    // Restored batches bypass quotas and carry their own append times, so writing is not enough.
+    admission.authorize(context, ...alterCluster());
+    admission.authorize(context, 'write', { kind: 'topic', name: request.topic });
+    requireFeature(metadata.image.featureLevel, 'tieredStorage');
+    return admission.audited(context, 'restoreRecords', request, () =>
+      restoreRecords(this.#options, request, responseDeadline(context, clock)),
+    );
+  }
+
   async describeTopic(context: RequestContext, name: string): Promise<TopicDescription> {
     const { admission, metadata, partitions, clock } = this.#options;
     admission.authorize(context, 'describe', { kind: 'topic', name });
@@ -349,6 +363,13 @@ export class AdminApi {
       ...this.#options,
       isVisible: (event) => this.#options.admission.maySeeEvent(context, event),
     });
+  }
+
+  #checkCreation(context: RequestContext, { name, takeover }: AdminChange<'createTopic'>): void {
+    // The controller cannot check this, because brokers create internal topics with the same request.
+    checkNotInternal(name);
+    // A takeover can expose the records of any topic in the bucket under the caller's own name.
+    if (takeover !== undefined) this.#options.admission.authorize(context, ...alterCluster());
   }
 
   /** Confirms a miss with the controller, since another broker may just have created the topic. */

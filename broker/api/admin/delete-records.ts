@@ -26,7 +26,7 @@ export async function deleteRecords(
   request: DeleteRecordsRequest,
   wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
 ): Promise<{ logStartOffset: Offset }> {
-  const { replica, leadership } = findLeader(partitions, request);
+  const { replica, leadership } = findLeader(partitions, request, 'delete');
   const beforeOffset =
     request.beforeOffset === 'high-watermark' ? replica.latestOffset : request.beforeOffset;
   if (beforeOffset === undefined) throw highWatermarkUnknown();
@@ -69,9 +69,11 @@ export async function deleteRecords(
   throw new HighwaterError('ACK_TIMEOUT', message, { facts: { missing: missing.join(',') } });
 }
 
-function findLeader(
+/** Throws unless this broker leads the partition. `verb` says what the caller does to its records. */
+export function findLeader(
   partitions: HostedPartitions,
-  { topic, topicId, partition }: DeleteRecordsRequest,
+  { topic, topicId, partition }: Omit<DeleteRecordsRequest, 'beforeOffset'>,
+  verb: string,
 ) {
   const ref = { topicId: noTopicId, topic, partition };
   const found = partitions.find(ref);
@@ -80,8 +82,8 @@ function findLeader(
     const message = `topic "${topic}" has ID ${found.topic.topicId}, but the request expected ${topicId}; it may have been deleted and recreated`;
     throw new HighwaterError('UNKNOWN_TOPIC', message);
   }
-  const { replica } = found;
-  if (replica.leadership !== undefined) return { replica, leadership: replica.leadership };
-  const message = `only the leader of ${topic}/${partition} can delete its records`;
+  const { leadership } = found.replica;
+  if (leadership !== undefined) return { ...found, leadership };
+  const message = `only the leader of ${topic}/${partition} can ${verb} its records`;
   throw new HighwaterError('NOT_LEADER', message, { facts: partitions.leaderHint(ref) });
 }

@@ -90,6 +90,9 @@ function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi
   router.unary(adminService.deleteRecords, (context, request) =>
     admin.deleteRecords(context, request),
   );
+  router.unary(adminService.restoreRecords, (context, request) =>
+    admin.restoreRecords(context, request).then(() => ({})),
+  );
   router.unary(adminService.describeTopic, (context, { name }) =>
     admin.describeTopic(context, name),
   );

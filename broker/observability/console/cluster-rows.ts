@@ -250,9 +250,10 @@ export function usageRows(sample: ClusterSample): BrokerUsage[] {
     const telemetry = sample.telemetry(node);
     if (telemetry === undefined || sample.nowMs - telemetry.receivedAt > maxUsageAgeMs) return [];
     const { report, receivedAt } = telemetry;
-    const topics = report.topics.map(({ topicId, sizes, traffic }) => ({
+    const topics = report.topics.map(({ topicId, sizes, remoteBytes, traffic }) => ({
       topic: sample.image.topics.get(topicId)?.name ?? topicId,
       sizeBytes: sizes.reduce((sum, size) => sum + size, 0),
+      remoteBytes,
       recordsIn: traffic?.producedRecords ?? 0,
       bytesIn: traffic?.producedBytes ?? 0,
       bytesOut: traffic?.fetchedBytes ?? 0,

@@ -199,6 +199,7 @@ interface Columns extends TopicTelemetry {
   readonly storedEnds: Offset[];
   readonly watermarks: Offset[];
   readonly sizes: number[];
+  remoteBytes?: number;
 }
 
 function offsetsByTopic(node: NodeView): TopicTelemetry[] {
@@ -221,6 +222,8 @@ function offsetsByTopic(node: NodeView): TopicTelemetry[] {
     topic.storedEnds.push(replica.storedOffset);
     topic.watermarks.push(replica.highWatermark);
     topic.sizes.push(replica.log.bytes);
+    const remoteBytes = replica.isLeader ? replica.log.remote?.bytes : undefined;
+    if (remoteBytes !== undefined) topic.remoteBytes = (topic.remoteBytes ?? 0) + remoteBytes;
   }
   return [...topics.values()];
 }

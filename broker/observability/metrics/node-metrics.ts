@@ -46,6 +46,11 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);
   addMaintenanceCounters(registry, node);
+  registry.gauge(
+    'highwater_backup_lag_seconds',
+    "How long this broker's copies to remote storage are overdue, by kind: metadata, offsets or compacted.",
+    () => node.backupLags().map(([kind, lagMs]) => [{ kind }, lagMs / 1_000]),
+  );
   addTopicMetrics(registry, node);
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);

@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { makeDirectories } from '../../../proto/runtime/node/node-file-system.ts';
@@ -143,5 +144,6 @@ export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<strin
     ['advertised-peer-listen', node.peerAdvertised],
     ['http-listen', node.http],
     ['auto-create-topics', 'on'],
+    ['remote-storage', pathToFileURL(join(node.data, '../remote-storage')).href],
   ]);
 }

@@ -27,7 +27,7 @@ export function createFaultyMachine(config: NodeConfig): {
   readonly faults: FaultInjector;
 } {
   const clock = new PausableClock(nodeClock);
-  const base = createNodeMachine(config, {}, clock);
+  const base = createNodeMachine(config, process.env, clock);
   const gate = new InputGate(nodeClock);
   const network = new GatedNetwork(base.network, gate, nodeClock);
   const files = new KillableFileSystem(base.fileSystem);

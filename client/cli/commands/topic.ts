@@ -142,6 +142,7 @@ export const topicDescribeCommand: Command = {
           'start',
           'watermark',
           'bytes',
+          ...(stats?.remoteBytes === undefined ? [] : ['localStart', 'uploadedEnd', 'remoteBytes']),
           'waitingFor',
         ],
         partitionRows(topic, stats?.partitions ?? []),
@@ -362,6 +363,9 @@ function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]): Row[
     start: stats[info.partition]?.logStart,
     watermark: stats[info.partition]?.highWatermark,
     bytes: stats[info.partition]?.sizeBytes,
+    localStart: stats[info.partition]?.remote?.localStart,
+    uploadedEnd: stats[info.partition]?.remote?.uploadedEnd,
+    remoteBytes: stats[info.partition]?.remote?.sizeBytes,
     semiSyncMembers: info.semiSyncMembers,
     waitingFor: info.waitingFor === '' ? undefined : info.waitingFor,
   }));

@@ -19,6 +19,8 @@ export interface TopicSummary extends TopicRow {
   records: number | undefined;
   /** All replicas together. */
   sizeBytes?: number;
+  /** Only for a tiered topic. */
+  remoteBytes?: number;
   /** This and the next two are rates per second. */
   recordsIn?: number;
   bytesIn?: number;
@@ -67,6 +69,8 @@ function addUsage(
       const topic = topics.get(row.topic);
       if (topic === undefined) continue;
       topic.sizeBytes = (topic.sizeBytes ?? 0) + row.sizeBytes;
+      if (row.remoteBytes !== undefined)
+        topic.remoteBytes = (topic.remoteBytes ?? 0) + row.remoteBytes;
       const before = earlier.get(row.topic);
       if (before === undefined || seconds <= 0) continue;
       for (const counter of ['recordsIn', 'bytesIn', 'bytesOut'] as const)

@@ -24,6 +24,7 @@ const columns: readonly Column<TopicSummary>[] = [
   numberColumn('Replicas', (topic) => topic.replicas),
   numberColumn('Records', (topic) => topic.records),
   numberColumn('Size on disk', (topic) => topic.sizeBytes, formatBytes),
+  numberColumn('Size in bucket', (topic) => topic.remoteBytes, formatBytes),
   numberColumn('Records/s', (topic) => topic.recordsIn, formatCompact),
   numberColumn('Written', (topic) => topic.bytesIn, formatByteRate),
   numberColumn('Read', (topic) => topic.bytesOut, formatByteRate),

@@ -29,6 +29,7 @@ import { nextState, partitionChangedRecord, withIsr } from '../partition-state.t
 import { advanceReassignment } from '../reassignment.ts';
 import { diffSettings, editSettings, formatSettings, type SettingEdits } from '../settings.ts';
 import { placeReplicas } from './placement.ts';
+import { aboveLostCluster, prepareTakeover, type Takeover } from './takeover.ts';
 import {
   validateAssignment,
   validateCapacity,
@@ -49,6 +50,7 @@ export interface CreateTopic {
   readonly assignment: readonly (readonly NodeId[])[];
   readonly validateOnly: boolean;
   readonly isInternal: boolean;
+  readonly takeover?: Takeover | undefined;
 }
 
 /** Random values, supplied by the caller so that the decision stays pure. */
@@ -61,10 +63,11 @@ interface TopicRandomness {
 export function decideCreateTopic(
   image: MetadataImage,
   request: CreateTopic,
-  { topicId, random }: TopicRandomness,
+  { topicId: newId, random }: TopicRandomness,
   full?: ReadonlySet<NodeId>,
 ): Outcome<{ readonly topicId: TopicId }> {
-  const { name, config, isInternal } = request;
+  const { name, config, isInternal, takeover } = request;
+  const topicId = takeover?.topicId ?? newId;
   // Check the name first, so that an existing topic gives TOPIC_EXISTS even if brokers are down.
   const badName = validateTopicName(image, name, isInternal);
   if (badName !== undefined) return badName;
@@ -74,13 +77,17 @@ export function decideCreateTopic(
   const tooMany = isInternal ? undefined : validateCapacity(image, sizeOf(shape));
   const rejection = validateConfig(image, config, shape) ?? tooMany;
   if (rejection !== undefined) return rejection;
-  if (request.validateOnly) return decided({ topicId });
   const settings = readTopicSettings(config);
+  const preparation = takeover === undefined ? [] : prepareTakeover(image, takeover, settings);
+  if ('code' in preparation) return preparation;
+  if (request.validateOnly) return decided({ topicId });
   const placed =
     request.assignment.length > 0
       ? request.assignment
       : placeReplicas(image, { ...shape, settings, existing: [], random, full });
-  const partitions = placed.map((replicas, i) => newPartition(image, { settings }, i, replicas));
+  const partitions = placed
+    .map((replicas, i) => newPartition(image, { settings }, i, replicas))
+    .map((fresh) => (takeover === undefined ? fresh : aboveLostCluster(fresh, takeover)));
   const event = {
     kind: 'topic-created',
     subject: name,
@@ -92,7 +99,7 @@ export function decideCreateTopic(
     },
   } as const;
   const created = record('topicCreated', { topicId, name, isInternal, config, partitions });
-  return decided({ topicId }, [created], [event]);
+  return decided({ topicId }, [...preparation, created], [event]);
 }
 
 /** Brokers delete a topic's data only in response to this record (rule 6.14). */

@@ -330,10 +330,17 @@ const grpcRows = [
   ),
 
   grpc(adminService.createTopic, { name: 'new', partitions: 1 }, 'create topic new'),
+  grpc(
+    adminService.createTopic,
+    { name: 'new', takeover: { topicId: noTopicId, leaderEpoch: 1, nextProducerId: 0 } },
+    'create topic new',
+    'alter cluster',
+  ),
   grpc(adminService.deleteTopic, { name: 'new' }, 'delete topic new'),
   grpc(adminService.alterTopic, { name: 'absent' }, 'alter-configs topic absent'),
   grpc(adminService.addPartitions, { name: 'absent' }, 'alter topic absent'),
   grpc(adminService.deleteRecords, { topic: 'absent' }, 'delete topic absent'),
+  grpc(adminService.restoreRecords, { topic: 'absent' }, 'alter cluster', 'write topic absent'),
   grpc(adminService.describeTopic, { name: 'orders' }, 'describe topic orders'),
   grpc(adminService.describeCluster, {}, 'describe cluster'),
   grpc(adminService.describeQuorum, {}, 'describe cluster'),

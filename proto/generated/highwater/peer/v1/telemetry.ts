@@ -143,6 +143,8 @@ export interface TopicTelemetry {
   readonly sizes: readonly number[];
   /** Absent if clients have not used the topic on this node. */
   readonly traffic?: TopicTrafficTotals | undefined;
+  /** The size in remote storage of the tiered partitions that the node leads. */
+  readonly remoteBytes?: number | undefined;
 }
 
 export const TopicTelemetry = {
@@ -156,6 +158,7 @@ export const TopicTelemetry = {
     if (message.watermarks.length > 0) { writer.uint32(58).fork(); for (const item of message.watermarks) writeVarint64(writer, 'uint64', item); writer.ldelim(); }
     if (message.sizes.length > 0) { writer.uint32(66).fork(); for (const item of message.sizes) writeVarint64(writer, 'uint64', item); writer.ldelim(); }
     if (message.traffic !== undefined) TopicTrafficTotals.write(message.traffic, writer.uint32(74).fork()).ldelim();
+    if (message.remoteBytes !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.remoteBytes);
     return writer;
   },
   encode(message: TopicTelemetry): readonly Uint8Array[] {
@@ -171,6 +174,7 @@ export const TopicTelemetry = {
     const watermarks_: Offset[] = [];
     const sizes_: number[] = [];
     let traffic_: TopicTrafficTotals | undefined = undefined;
+    let remoteBytes_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -190,11 +194,12 @@ export const TopicTelemetry = {
         case 66: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(sizes_.length, 'sizes', 100000); sizes_.push(countValue(readVarint64(reader, 'uint64', 'sizes'))); } checkEnd(reader, stop); break; }
         case 64: checkListLimit(sizes_.length, 'sizes', 100000); sizes_.push(countValue(readVarint64(reader, 'uint64', 'sizes'))); break;
         case 74: traffic_ = TopicTrafficTotals.read(reader, beginNested(reader)); break;
+        case 80: remoteBytes_ = readVarint64(reader, 'uint64', 'remote_bytes'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partitions: partitions_, leading: leading_, logStarts: logStarts_, logEnds: logEnds_, storedEnds: storedEnds_, watermarks: watermarks_, sizes: sizes_, traffic: traffic_ };
+    return { topicId: topicId_, partitions: partitions_, leading: leading_, logStarts: logStarts_, logEnds: logEnds_, storedEnds: storedEnds_, watermarks: watermarks_, sizes: sizes_, traffic: traffic_, remoteBytes: remoteBytes_ };
   },
   decode(bytes: Uint8Array): TopicTelemetry {
     return decodeMessage('TopicTelemetry', bytes, (reader) => TopicTelemetry.read(reader, reader.len));

@@ -1,0 +1,104 @@
+/** Appends the batches of a backup at their original offsets, to a topic that is being restored. */
+
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { isRestoring, maxRestoredBatches } from '../../../proto/model/restore.ts';
+import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
+import { attributeBits } from '../../../proto/records/batch-layout.ts';
+import { checkMaxTimestamp } from '../../../proto/records/produce-check.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ProduceResult } from '../../replication/core/effects.ts';
+import type { Partition } from '../../replication/partition.ts';
+import type { HostedPartitions } from '../hosted-partitions.ts';
+import { BatchInspector } from '../inspect/batch-inspector.ts';
+import { findLeader } from './delete-records.ts';
+
+export interface RestoreRecordsRequest {
+  readonly topic: string;
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+  /** Consecutive batches. Unlike produced ones, they may be empty or have gaps between records. */
+  readonly batches: Buffer;
+}
+
+interface Dependencies {
+  readonly partitions: HostedPartitions;
+  readonly inspector: BatchInspector;
+  readonly clock: Clock;
+}
+
+const allowedAttributes =
+  attributeBits.codec | attributeBits.logAppendTime | attributeBits.deleteHorizon;
+
+/**
+ * Resolves once the batches are committed. Batches below the log end are skipped, which makes a
+ * retry safe, because nothing else writes to the topic.
+ */
+export async function restoreRecords(
+  dependencies: Dependencies,
+  request: RestoreRecordsRequest,
+  deadlineMs: number,
+): Promise<void> {
+  const headers = await validate(dependencies, request.batches);
+  const { replica, topic } = findLeader(dependencies.partitions, request, 'restore');
+  if (!isRestoring(topic))
+    throw new HighwaterError('INVALID_REQUEST', `topic "${topic.name}" is not being restored`);
+  const results = await Promise.all(
+    headers.map((header) => append(replica, request.batches, header, deadlineMs)),
+  );
+  for (const result of results)
+    if (result.kind === 'failed')
+      throw new HighwaterError(
+        result.code,
+        `cannot restore ${topic.name}/${request.partition}, whose log ends at offset ${replica.logEndOffset}: ${errorTable[result.code].meaning}`,
+        { outcome: 'maybe-written' },
+      );
+}
+
+function append(
+  replica: Partition,
+  batches: Buffer,
+  header: BatchHeader,
+  deadlineMs: number,
+): Promise<ProduceResult> {
+  const { at, byteLength, baseOffset, lastOffset } = header;
+  const options = { acks: 'all', deadlineMs, expectedOffset: baseOffset } as const;
+  return new Promise((resolve) => {
+    if (lastOffset < replica.logEndOffset)
+      replica.awaitAcks(offset(lastOffset + 1), options, resolve);
+    else
+      replica.produce(
+        copyUnpooled(batches.subarray(at, at + byteLength)),
+        { ...header, at: 0 },
+        options,
+        resolve,
+      );
+  });
+}
+
+async function validate({ inspector, clock }: Dependencies, bytes: Buffer): Promise<BatchHeader[]> {
+  const headers: BatchHeader[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const header = nextBatch(bytes, at);
+    if (header.kind !== 'batch')
+      throw new HighwaterError('CORRUPT_BATCH', `the batch at byte ${at} is incomplete or corrupt`);
+    if (header.producerId !== -1 || (header.attributes & ~allowedAttributes) !== 0)
+      throw new HighwaterError(
+        'INVALID_RECORD',
+        'a restored batch must not belong to a producer or a transaction',
+      );
+    if (headers.push(header) > maxRestoredBatches)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `a request may restore at most ${maxRestoredBatches} batches`,
+      );
+    const verdict =
+      checkMaxTimestamp(header.maxTimestamp, clock.wall()) ??
+      (await inspector.inspect({ bytes, header }));
+    if (verdict.kind === 'error') throw new HighwaterError(verdict.code, verdict.reason);
+    at += header.byteLength;
+  }
+  return headers;
+}

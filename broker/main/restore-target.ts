@@ -1,0 +1,195 @@
+/** Connects a restore to the cluster that it rebuilds, through a client. */
+
+import type { CallLimits } from '../../client/admin/admin-calls.ts';
+import type { ClusterInfo } from '../../client/admin/cluster-admin.ts';
+import type { Client } from '../../client/client.ts';
+import { GroupCoordinatorClient } from '../../client/consumer/group-coordinator-client.ts';
+import { withoutEpochs } from '../../client/consumer/offset-committer.ts';
+import { addressOf, leaderOf } from '../../client/metadata/cluster-view.ts';
+import { resolveStartInRange } from '../../client/reader/offset-resolver.ts';
+import { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
+import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { requireFeature } from '../../proto/model/feature-levels.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
+import { leaderEpoch, type Offset, type Revision } from '../../proto/model/offset.ts';
+import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
+import type {
+  NewTopic,
+  RestoreOptions,
+  RestoreTarget,
+  TargetPartition,
+} from '../backup/restore.ts';
+
+/** Long enough to outlast a broker's restart, or a disk that waits for uploads. */
+const timeoutMs = 120_000;
+const aclsPerRequest = 500;
+
+export class ClientRestoreTarget implements RestoreTarget {
+  readonly machineCount: number;
+  readonly #client: Client;
+  readonly #limits: Required<CallLimits>;
+
+  constructor(client: Client, cluster: ClusterInfo, signal: AbortSignal) {
+    requireFeature(cluster.featureLevel, 'tieredStorage');
+    this.machineCount = new Set(cluster.brokers.map(({ node, machine }) => machine ?? node)).size;
+    this.#client = client;
+    this.#limits = { signal, timeoutMs };
+  }
+
+  async findTopic(name: string): ReturnType<RestoreTarget['findTopic']> {
+    const topicId = this.#client.context.metadata.view.topicsByName.get(name)?.topicId;
+    if (topicId === undefined) return undefined;
+    const { settings } = await this.#client.admin.describeTopic(name, this.#limits);
+    return {
+      topicId,
+      guard: settings.find((setting) => setting.name === 'guard.lock')?.value ?? '',
+    };
+  }
+
+  async createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId> {
+    try {
+      return (
+        await this.#change(adminService.createTopic, { ...topic, assignment: [], validateOnly })
+      ).topicId;
+    } catch (cause) {
+      const { code, message, outcome } = HighwaterError.from(cause);
+      throw new HighwaterError(code, `cannot restore topic "${topic.name}": ${message}`, {
+        cause,
+        outcome,
+      });
+    }
+  }
+
+  setGuard(topic: string, guard: string | undefined): Promise<void> {
+    return this.#client.admin.alterTopic(topic, { 'guard.lock': guard }, this.#limits);
+  }
+
+  async highWatermark({ topic: name, topicId, partition }: TargetPartition): Promise<number> {
+    const { context } = this.#client;
+    const topic = context.metadata.view.topicsById.get(topicId);
+    if (topic === undefined) throw topicGone(name);
+    const deadlineMs = context.runtime.clock.now() + timeoutMs;
+    return (
+      await resolveStartInRange(
+        { context, topic, partition, deadlineMs, signal: this.#limits.signal },
+        'latest',
+      )
+    ).offset;
+  }
+
+  async append(target: TargetPartition, batches: Buffer): Promise<void> {
+    const { calls, metadata } = this.#client.context;
+    const { topic, topicId, partition } = target;
+    await calls.call(adminService.restoreRecords, { ...target, batches }, this.#limits, () => {
+      const leader = leaderOf(metadata.view, topicId, partition);
+      if (leader !== undefined) return addressOf(leader.broker);
+      if (!metadata.view.topicsById.has(topicId)) throw topicGone(topic);
+      throw new HighwaterError('LEADER_NOT_AVAILABLE', `${topic}/${partition} has no leader`);
+    });
+  }
+
+  async deleteRecords({ topic, partition }: TargetPartition, before: Offset): Promise<void> {
+    await this.#client.admin.deleteRecords(
+      { topic, partition, before: BigInt(before) },
+      this.#limits,
+    );
+  }
+
+  async commitOffsets(group: string, copies: readonly OffsetCopy[]): Promise<boolean> {
+    const { context } = this.#client;
+    // The old leader epochs mean nothing in the restored log.
+    const offsets = copies.map(({ topicId, partition, offset, note }) => ({
+      topicId,
+      topic: '',
+      partition,
+      position: { offset, leaderEpoch: leaderEpoch(0) },
+      note: withoutEpochs(note),
+    }));
+    const coordinator = new GroupCoordinatorClient(context, group, this.#limits.signal);
+    const request = {
+      group,
+      member: '',
+      generation: 0,
+      offsets,
+      requestId: context.calls.requestId(),
+    };
+    const errors = await coordinator.commit(request, timeoutMs).finally(() => coordinator.close());
+    const error = errors.find((entry) => entry !== undefined);
+    if (error !== undefined && error.code !== 'GROUP_NOT_EMPTY') throw error;
+    return error === undefined;
+  }
+
+  /** Applies the backup's other metadata. Users, quotas and queues that already exist are kept. */
+  async restoreMetadata(
+    records: readonly MetadataRecord[],
+    onMissing: RestoreOptions['onMissing'],
+  ): Promise<void> {
+    const { calls } = this.#client.context;
+    const { users } = await calls.call(adminService.listUsers, {}, this.#limits);
+    const { quotas } = await calls.call(adminService.listQuotas, {}, this.#limits);
+    const userNames = new Set(users.map(({ name }) => name));
+    const limited = new Set(quotas.map(({ principal }) => principal));
+    for (const { body } of records) {
+      if (body?.kind === 'brokerConfigChanged')
+        await this.#change(adminService.alterBroker, { set: body.value.config, reset: [] });
+      if (body?.kind === 'quotaChanged' && !limited.has(body.value.principal))
+        await this.#change(adminService.alterQuota, { ...body.value, validateOnly: false });
+      if (body?.kind === 'userChanged' && !userNames.has(body.value.name))
+        await this.#change(adminService.alterUser, {
+          name: body.value.name,
+          set: body.value.credentials,
+          remove: [],
+        });
+      if (body?.kind === 'queueChanged')
+        await this.#createQueue(body.value).catch((caught: unknown) => {
+          const { code, message } = HighwaterError.from(caught);
+          // A queue can outlive its topics, but cannot be created without them.
+          if (code !== 'UNKNOWN_TOPIC') throw caught;
+          onMissing(`queue "${body.value.name}": ${message}`);
+        });
+    }
+    // ACLs come last because they let applications in, and denials come before what they override.
+    const acls = records.flatMap(({ body }) => (body?.kind === 'aclAdded' ? body.value : []));
+    acls.sort((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'));
+    while (acls.length > 0)
+      await this.#change(adminService.alterAcls, {
+        add: acls.splice(0, aclsPerRequest),
+        remove: [],
+      });
+  }
+
+  /** Unlike CreateQueue, this adds no default settings. */
+  async #createQueue({ name, config }: RecordValue<'queueChanged'>): Promise<void> {
+    const unchanged = { name, set: new Map<string, string>(), reset: [] };
+    await this.#change(queueService.alterQueue, unchanged).catch((error: unknown) => {
+      if (HighwaterError.from(error).code !== 'UNKNOWN_QUEUE') throw error;
+      return this.#change(queueService.alterQueue, {
+        ...unchanged,
+        set: config,
+        createIfMissing: true,
+      });
+    });
+  }
+
+  #change<
+    Request extends { readonly requestId: string },
+    Response extends { readonly revision: Revision },
+  >(
+    method: UnaryMethod<Request, Response>,
+    request: NoInfer<Omit<Request, 'requestId'>>,
+  ): Promise<Response> {
+    const { calls } = this.#client.context;
+    return calls.change(
+      method,
+      { ...request, requestId: calls.requestId() } as Request,
+      this.#limits,
+    );
+  }
+}
+
+function topicGone(name: string): HighwaterError {
+  return new HighwaterError('UNKNOWN_TOPIC', `topic "${name}" was deleted during its restore`);
+}

@@ -1,0 +1,30 @@
+import { afterAll, describe, expect, it } from 'vitest';
+import { ClusterBackup } from '../../../broker/backup/cluster-backup.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { DirectoryStore } from '../../../proto/runtime/node/object-store/directory-store.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
+
+const { root, dispose } = await scratch();
+afterAll(dispose);
+const store = new DirectoryStore('file:///bucket', root);
+const copyOf = (shard: number) => new ClusterBackup(store, 'a').offsets(partitionNumber(shard));
+const contents = () => ({ copiedAtMs: 1, offsets: [] });
+
+describe('StoredCopy', () => {
+  it('refuses a writer that is overtaken, and its later attempts', async () => {
+    const copy = copyOf(0);
+    await expect(copy.update(1, () => copy.update(2, contents))).rejects.toMatchObject({
+      code: 'NOT_LEADER',
+    });
+    await expect(copy.update(1, contents)).rejects.toMatchObject({ code: 'NOT_LEADER' });
+    expect(await copy.read()).toMatchObject({ fence: 2 });
+  });
+
+  it('reports a corrupt copy to readers, and lets a writer replace it', async () => {
+    const copy = copyOf(1);
+    await store.put('backups/a/offsets/1', [Buffer.from('HWB1 and rubbish')]);
+    await expect(copy.read()).rejects.toThrow('file:///bucket/backups/a/offsets/1 is corrupt');
+    await copy.update(1, contents);
+    expect(await copy.read()).toMatchObject({ fence: 1 });
+  });
+});
