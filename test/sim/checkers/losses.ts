@@ -93,7 +93,9 @@ export class LossTracker implements ReplicaChecker {
     // A leader that learns of its election late may belong to a history that is already lost.
     const isLost =
       isLate && [...lineage.epochs.values()].some((entry) => entry.lostFrom < Infinity);
-    lineage.epochs.set(epoch, { follows: own.at(-1)?.epoch, lostFrom: isLost ? from : Infinity });
+    // The last record of a tiered partition may be only in the bucket.
+    const last = own.at(-1) ?? lineage.history.findLast((entry) => entry.startOffset < epochStart);
+    lineage.epochs.set(epoch, { follows: last?.epoch, lostFrom: isLost ? from : Infinity });
     if (isLate) return;
     lineage.history = [
       ...lineage.history.filter((entry) => entry.startOffset < log.start),

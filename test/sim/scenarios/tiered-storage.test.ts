@@ -17,12 +17,14 @@ const tiered = {
   'remote.upload.interval.ms': '100',
   'local.retention.ms': '0',
 };
+const reserveBytes = 8 * 1024 * 1024;
 const forbidden = { appliedAfterMs: undefined, respondsAfterMs: 1, failure: 'denied' } as const;
 
 /** One partition, led by broker 2, that keeps nothing locally once it is uploaded. */
 async function start(replicas = [2, 3], config: Record<string, string> = tiered) {
   const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
     heartbeatMs: 250,
+    bounds: { reserveBytes },
     settings: { 'retention-check-ms': '300' },
     tiering: { tickMs: 100, objectsPerPage: 2, orphanGraceMs: 100, deletedTopicGraceMs: 500 },
   });
@@ -219,6 +221,24 @@ describe('uploads', () => {
     await untilRemote(3);
     expect(await read()).toEqual(['a', 'b']);
     expect((await run(admin.health())).status).toBe('healthy');
+  });
+
+  it("free a follower's disk that filled up during an outage", async () => {
+    const { cluster, until, replica, send, untilRemote, read } = await start();
+    cluster.bucket.behavior = () => forbidden;
+    // Enough for an object of several blocks.
+    const values = Array.from('abcdefgh', (letter) => letter.repeat(600_000));
+    for (const value of values) await send(value);
+    const disk = cluster.node(3)?.disk;
+    if (disk !== undefined) disk.capacityBytes = disk.usedBytes + reserveBytes - 1_000_000;
+    await until(() => replica(3)?.log.hasSpaceFor(1) === false);
+    await send('last');
+    expect(replica(3)?.isStopped).toBe(true);
+
+    cluster.bucket.behavior = () => promptResponse;
+    await untilRemote();
+    await until(() => replica(3)?.highWatermark === values.length + 1);
+    expect((await read({ readFrom: 3 })).map((value) => value[0]).join('')).toBe('abcdefghl');
   });
 
   it('begin at the start of a topic that is tiered later, even inside a batch', async () => {

@@ -35,7 +35,7 @@ export function createFeed(
         return offset(ends[partition] ?? 0);
       },
       isInMemory: () => !isOnDisk(partition),
-      borrow: (from: number) => {
+      borrowLocal: (from: number) => {
         const bytes = batch({ baseOffset: from, payload: batchBytes });
         const endOffset = offset(from + 1);
         const read = { buffers: [bytes], bytes: bytes.length, endOffset, release() {} };
