@@ -81,27 +81,6 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await expectText(page, 'main', `Holder of token ${next.token}`);
   });
 
-  it("counts a queue's jobs, and redrives its dead letters", async () => {
-    for (const name of ['emails', 'emails-dead'])
-      await client.admin.createTopic({ name, partitions: 1 });
-    await client.admin.createQueue({ name: 'mail', topics: ['emails'], deadLetter: 'emails-dead' });
-    await client.producer().sendBatch([
-      { topic: 'emails', value: 'later', deliverAt: Date.now() + 3_600_000 },
-      { topic: 'emails', value: 'bounced' },
-    ]);
-    for await (const job of client.queue('mail')) {
-      await job.reject('no such address');
-      break;
-    }
-    await nextRecord(client.reader({ topic: 'emails-dead', from: 'earliest' }));
-    const page = await open('queues');
-    await page.getByRole('link', { name: 'mail' }).click();
-    await expectText(page, '.tiles', /Ready0.*In flight0.*Delayed1.*Dead1.*Oldest\d/);
-    await act(page, 'Redrive dead letters');
-    await expectText(page, '.notice', 'Sent 1 dead letter back to mail.');
-    await expectText(page, '[data-tile="ready"] .tile-value', /^[1-9]/);
-  });
-
   it('creates, writes to, changes and deletes a topic', async () => {
     const page = await open('topics');
     await expectText(page, '[data-row="orders"]', /in sync3390[\d.]+ kB/);
@@ -208,6 +187,27 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await expectText(page, '.data', /^(?!.*__groups).*orders/);
     await page.getByLabel('Show internal topics').check();
     await expectText(page, '.data', '__groups');
+  });
+
+  it("counts a queue's jobs, and redrives its dead letters", async () => {
+    for (const name of ['emails', 'emails-dead'])
+      await client.admin.createTopic({ name, partitions: 1 });
+    await client.admin.createQueue({ name: 'mail', topics: ['emails'], deadLetter: 'emails-dead' });
+    await client.producer().sendBatch([
+      { topic: 'emails', value: 'later', deliverAt: Date.now() + 3_600_000 },
+      { topic: 'emails', value: 'bounced' },
+    ]);
+    for await (const job of client.queue('mail')) {
+      await job.reject('no such address');
+      break;
+    }
+    await nextRecord(client.reader({ topic: 'emails-dead', from: 'earliest' }));
+    const page = await open('queues');
+    await page.getByRole('link', { name: 'mail' }).click();
+    await expectText(page, '.tiles', /Ready0.*In flight0.*Delayed1.*Dead1.*Oldest\d/);
+    await act(page, 'Redrive dead letters');
+    await expectText(page, '.notice', 'Sent 1 dead letter back to mail.');
+    await expectText(page, '[data-tile="ready"] .tile-value', /^[1-9]/);
   });
 
   it("shows a broker's disk and settings, and drains it", async () => {

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { openClient } from '../../../client/client.ts';
 import { defineTopic, type Job, NonRetriableError } from '../../../client/index.ts';
+import { sleep } from '../../../client/waiting.ts';
 import { startQueue } from './queue-cluster.ts';
 
 const label = (job: Job) => `${job.text()}#${job.attempt}`;
@@ -63,6 +65,25 @@ describe('QueueWorker.run', () => {
     q.cluster.node(partitions[0]?.leader ?? 0)?.kill();
     await q.drained();
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+  });
+
+  it('keeps a job that crashes workers from using up the attempts of jobs from other leaders', async () => {
+    const q = await startQueue({ attempts: 3 }, 3);
+    await q.send('poison', 'a', 'b', 'c');
+    const startWorker = async (number: number): Promise<void> => {
+      const runtime = q.cluster.clientRuntime(`worker${number}`);
+      const client = await openClient(runtime, { brokers: q.addresses });
+      const handle = async (job: Job) => {
+        if (job.text() !== 'poison') return sleep(runtime.clock, 500);
+        await sleep(runtime.clock, 300);
+        q.cluster.crashClient(`worker${number}`);
+        return startWorker(number + 1);
+      };
+      await client.queue('mail').run(handle, { concurrency: 4 });
+    };
+    void startWorker(1);
+    await q.drained();
+    expect((await q.read('dead')).map((letter) => letter.text())).toEqual(['poison']);
   });
 
   it('decodes typed jobs, holds back delayed ones and rejects invalid ones', async () => {

@@ -2,6 +2,17 @@ import { describe, expect, it } from 'vitest';
 import { startQueue } from './queue-cluster.ts';
 
 describe('redriveQueue', () => {
+  it('ends when all dead letters have been deleted', async () => {
+    const {
+      run,
+      producer,
+      client: { admin },
+    } = await startQueue();
+    await run(producer.send({ topic: 'dead', value: 'old' }));
+    await run(admin.deleteRecords({ topic: 'dead', partition: 0, before: 1n }));
+    expect(await run(admin.redriveQueue('mail'))).toEqual({ redriven: 0, skipped: 0 });
+  });
+
   it('sends each dead letter back once, and never to a topic outside the queue', async () => {
     const q = await startQueue();
     const redrive = (options = {}) => q.client.admin.redriveQueue('mail', options);
