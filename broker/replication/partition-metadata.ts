@@ -8,6 +8,7 @@ import {
   partitionSemiSyncReplicas,
 } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
+import { findNeighbor } from '../../proto/metadata/machines.ts';
 import { transactionsTopic } from '../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
@@ -30,6 +31,7 @@ export function partitionMetadata(
     leaderEpoch: state.leaderEpoch,
     partitionEpoch: state.partitionEpoch,
     replicas: sharedReplicas(image, { topic, partition: state }),
+    duplicates: findDuplicates(image, state),
     isr: state.isr,
     elr: state.elr,
     semiSyncMembers: state.semiSyncMembers,
@@ -37,6 +39,26 @@ export function partitionMetadata(
     uncleanEpoch: state.uncleanEpoch,
     settings: sharedSettings(topic, state),
   };
+}
+
+/**
+ * Replicas that shared a machine before the reassignment are left out. They counted separately until
+ * then, and the reassignment that separates them must not stop writes.
+ */
+function findDuplicates(
+  { brokers }: MetadataImage,
+  { replicas, formerReplicas }: PartitionState,
+): PartitionMetadata['duplicates'] {
+  if (formerReplicas.length === 0) return undefined;
+  const originals = [...formerReplicas];
+  const duplicates = new Map<NodeId, NodeId>();
+  for (const node of replicas) {
+    if (originals.includes(node)) continue;
+    const original = findNeighbor(brokers, originals, node);
+    if (original === undefined) originals.push(node);
+    else duplicates.set(node, original);
+  }
+  return duplicates.size === 0 ? undefined : duplicates;
 }
 
 /**

@@ -112,6 +112,7 @@ export interface MetricsView {
 const resourceLabels = [
   ['topic', 'topic'],
   ['group', 'group'],
+  ['queue', 'group'],
   ['transactional_id', 'transactional-id'],
   ['lock', 'lock'],
 ] as const;

@@ -52,6 +52,11 @@ function shardSettings(given: Settings, config: NodeConfig, index: number): Sett
     // The supervisor takes the configured port.
     if (name === 'http-listen') settings.set(name, shiftPorts(value, index + 1));
   }
+  // A lone node ignores its own address in the default quorum, but its other shards must dial it.
+  if (!given.has('quorum') && config.quorum[0]?.nodeId === config.nodeId) {
+    const address = formatHostPort(config.advertisedPeerListen ?? config.peerListen);
+    settings.set('quorum', `${config.nodeId}@${address}`);
+  }
   // The default suits one process, whereas an explicit value is the budget of the machine.
   if (given.has('memory-bytes'))
     settings.set('memory-bytes', String(Math.floor(config.memoryBytes / shards)));

@@ -35,7 +35,7 @@ export function addReplicationMetrics(registry: MetricsRegistry, view: NodeView)
   addLagGauges(registry, view);
   registry.gauge(
     'highwater_queue_bytes',
-    'Queued bytes: `store` is appended but not yet stored, `followers` is sent but not yet acknowledged, `readers` is read from disk but not yet sent.',
+    'Queued bytes, by stage: `store` is appended but not yet stored, `followers` is sent but not yet acknowledged, `readers` is read from disk but not yet sent.',
     () => queueSamples(view),
   );
 }
@@ -130,7 +130,7 @@ function queueSamples(view: NodeView): Sample[] {
     followers += inFlightBytes;
   }
   const readers = view.traffic.unsentBytes;
-  return Object.entries({ store, followers, readers }).map(([queue, bytes]) => [{ queue }, bytes]);
+  return Object.entries({ store, followers, readers }).map(([stage, bytes]) => [{ stage }, bytes]);
 }
 
 /**

@@ -15,7 +15,7 @@ import type { ProposalResolved, Ticked } from './inputs.ts';
 import { awaitJoiners, endObsoleteWait } from './joining.ts';
 import { updateLag } from './lag.ts';
 import { maybeReportTransferReady } from './leadership-transfer.ts';
-import type { PartitionMetadata } from './metadata.ts';
+import { countCopies, type PartitionMetadata } from './metadata.ts';
 import { maybePropose, onProposalTick, pauseProposals, reaffirm } from './proposals.ts';
 import type { CommittedIsr, Leader, PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
@@ -198,7 +198,7 @@ export function adoptCommitted(
   if (!sameMembers(before.isr, isr) || !sameMembers(before.semiSyncMembers, semiSyncMembers))
     effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (isr.length < minIsr) {
+  if (countCopies(state.metadata, isr) < minIsr) {
     // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule B1.6).
     failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
   }

@@ -11,6 +11,11 @@ export interface PartitionMetadata {
   readonly partitionEpoch: PartitionEpoch;
   /** The assigned replicas in preference order. */
   readonly replicas: readonly ReplicaMetadata[];
+  /**
+   * Maps each replica that a reassignment has put beside another on one machine to that other
+   * replica. Undefined if there is none.
+   */
+  readonly duplicates?: ReadonlyMap<NodeId, NodeId> | undefined;
   /** The committed ISR. It includes the leader, if there is one. */
   readonly isr: readonly NodeId[];
   /**
@@ -51,4 +56,18 @@ export interface PartitionSettings {
   readonly isCompacted?: boolean;
   /** Committed records are uploaded to a bucket; see `uploaded-log.ts`. */
   readonly isTiered?: boolean;
+}
+
+/**
+ * Counts the replicas among `nodes` towards an acknowledgement. One that is moving within a machine
+ * counts once, because losing the machine would lose both of its copies.
+ */
+export function countCopies(
+  metadata: PartitionMetadata | undefined,
+  nodes: readonly NodeId[],
+): number {
+  if (metadata?.duplicates === undefined) return nodes.length;
+  const originals = new Set<NodeId>();
+  for (const node of nodes) originals.add(metadata.duplicates.get(node) ?? node);
+  return originals.size;
 }

@@ -12,6 +12,7 @@ import { lastEpoch } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { Produce } from './inputs.ts';
 import { mayBeReplaced } from './leadership-transfer.ts';
+import { countCopies } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 import { acknowledge, completeWaiters, enqueue } from './waiters.ts';
@@ -106,7 +107,11 @@ function checkAcksReachable(
   const k = state.metadata?.settings.semiSyncReplicas;
   if (acks === 'semi-sync' && k === 0) return 'SEMI_SYNC_OFF';
   // The batch has already waited once. Waiting again would stall its producer's other partitions.
-  if (acks === 'semi-sync' && !mayAckAlone(state, acks) && leader.committed.isr.length < (k ?? 0))
+  if (
+    acks === 'semi-sync' &&
+    !mayAckAlone(state, acks) &&
+    countCopies(state.metadata, leader.committed.isr) < (k ?? 0)
+  )
     return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
   if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
   return undefined;
@@ -168,7 +173,7 @@ function lacksLease({ isLeaseHeld }: PartitionState, acks: Acks): boolean {
 /** True while acks=all writes are rejected. */
 export function isBelowMinIsr(state: PartitionState, leader: Leader): boolean {
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  return leader.committed.isr.length < minIsr;
+  return countCopies(state.metadata, leader.committed.isr) < minIsr;
 }
 
 function reject(produce: Produce, code: ErrorCode, effects: Effect[]): void {

@@ -14,6 +14,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
+import { countCopies } from './metadata.ts';
 import type { Leader, PartitionState } from './state.ts';
 import { countedEnd } from './watermark.ts';
 
@@ -113,12 +114,16 @@ function countIsrHolders(state: PartitionState, leader: Leader, end: Offset): nu
 }
 
 function countHolders(state: PartitionState, leader: Leader, end: Offset): number {
-  let holders = 0;
+  // This runs for every report, so the holders are listed only if some may be duplicates.
+  const holders: NodeId[] | undefined = state.metadata?.duplicates && [];
+  let count = 0;
   for (const node of leader.committed.isr) {
     const stored = memberEnd(state, leader, node);
-    if (stored !== undefined && stored >= end) holders++;
+    if (stored === undefined || stored < end) continue;
+    holders?.push(node);
+    count++;
   }
-  return holders;
+  return holders === undefined ? count : countCopies(state.metadata, holders);
 }
 
 /** A node's counted end, provided that it is in the set and not being removed from the ISR. */

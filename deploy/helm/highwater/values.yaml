@@ -75,7 +75,8 @@ resources:
     memory: 2Gi
 
 scheduling:
-  # Each of these two is "required" or "preferred". Pods on one Kubernetes node never hold the same partition.
+  # Each of these two is "required" or "preferred". With "preferred", rescheduling can bring two replicas of a
+  # partition onto one Kubernetes node, which "highwater cluster health" reports.
   separateNodes: required
   spreadOverZones: preferred
   nodeSelector: {}

@@ -197,7 +197,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/watermark.ts',
-        find: 'if (committed.isr.length < minIsr) return;',
+        find: 'if (countCopies(state.metadata, committed.isr) < minIsr) return;',
         replace: '',
       },
     ],
@@ -318,7 +318,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/produce.ts',
-        find: 'leader.committed.isr.length < minIsr',
+        find: 'countCopies(state.metadata, leader.committed.isr) < minIsr',
         replace: 'false',
       },
     ],

@@ -155,10 +155,10 @@ describe('node metrics', () => {
     const written = ((await metric(leader, 'produced_bytes_total')) ?? 0) - before;
     expect(written).toBeGreaterThan(5_310);
     expect([await lag(3), await lag(4)]).toEqual([written, 0]);
-    expect(await metric(leader, 'queue_bytes{queue="followers"}')).toBe(written);
+    expect(await metric(leader, 'queue_bytes{stage="followers"}')).toBe(written);
     follower.resume();
     await time.advance(100);
-    expect([await lag(3), await metric(leader, 'queue_bytes{queue="followers"}')]).toEqual([0, 0]);
+    expect([await lag(3), await metric(leader, 'queue_bytes{stage="followers"}')]).toEqual([0, 0]);
   });
 
   it('a retried record is counted once', async () => {
@@ -185,9 +185,9 @@ describe('node metrics', () => {
     leader.slowDown(200);
     const sending = send(5_000);
     await time.advance(50);
-    expect(await metric(leader, 'queue_bytes{queue="store"}')).toBeGreaterThan(5_000);
+    expect(await metric(leader, 'queue_bytes{stage="store"}')).toBeGreaterThan(5_000);
     await time.complete(sending, 30_000);
-    expect(await metric(leader, 'queue_bytes{queue="store"}')).toBe(0);
+    expect(await metric(leader, 'queue_bytes{stage="store"}')).toBe(0);
   });
 
   it('request latency is recorded by method, including rejected requests', async () => {

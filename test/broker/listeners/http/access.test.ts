@@ -6,11 +6,19 @@ import { describe, expect, it } from 'vitest';
 import {
   consoleAccess,
   isLoopbackHost,
+  metricsAccessCheck,
   readOnlyReason,
 } from '../../../../broker/listeners/http/access.ts';
 import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
+import { AccessControl } from '../../../../broker/security/access-control.ts';
+import { AuditLog } from '../../../../broker/security/audit-log.ts';
+import { tokenAuthenticator } from '../../../../broker/security/token-authenticator.ts';
+import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
+import { revision } from '../../../../proto/model/offset.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 
 describe('web console access', () => {
@@ -41,6 +49,25 @@ describe('web console access', () => {
       expect(isLoopbackHost(host), host).toBe(true);
     for (const host of [undefined, 'evil.test', '127.0.0.1.evil.test:9094', '10.0.0.1', '[::2]'])
       expect(isLoopbackHost(host), host).toBe(false);
+  });
+});
+
+describe('metricsAccessCheck', () => {
+  it('hides the queues that a caller may not describe', async () => {
+    const tokens = tokenAuthenticator(
+      's3cret prometheus consume:topic:jobs,consume:group:mine',
+      false,
+    );
+    const access = new AccessControl(
+      tokens,
+      () => ({ ...emptyImage, revision: revision(1) }),
+      new AuditLog(silentLogger, nodeClock),
+    );
+    const check = metricsAccessCheck(createNodeConfig({ 'tokens-file': 'tokens' }), access);
+    const headers = { authorization: 'Bearer s3cret' };
+    const view = await check({ headers, connection: '127.0.0.1:1', certificateSubject: undefined });
+    expect(view.isVisible({ topic: 'jobs', queue: 'mine' })).toBe(true);
+    expect(view.isVisible({ topic: 'jobs', queue: 'theirs' })).toBe(false);
   });
 });
 

@@ -33,6 +33,11 @@ describe('planShards', () => {
     ]);
   });
 
+  it('points the default quorum at the peer address of shard 0', () => {
+    const [, second] = plan({ 'peer-listen': '127.0.0.1:7003' });
+    expect(second?.config.quorum).toEqual([{ nodeId: 1, host: '127.0.0.1', port: 7003 }]);
+  });
+
   it('divides the memory and multiplies the disk reserve', () => {
     const [first] = plan({ 'memory-bytes': '1000000000', 'disk-reserve-bytes': '100' });
     expect(first?.config).toMatchObject({ memoryBytes: 500_000_000, diskReserveBytes: 200 });
