@@ -259,13 +259,18 @@ export class ReplicaLog implements LogListener {
   borrow(from: Offset, range: ReadRange): CommittedRead | Promise<CommittedRead> {
     const remote = this.#remote;
     if (remote === undefined) return this.borrowLocal(from, range);
-    if (from < this.startOffset) return remote.read(from, range);
+    if (this.#isRemote(from)) return remote.read(from, range);
     const found = this.borrowLocal(from, range);
     if (!(found instanceof Promise)) return found;
     // Local retention may overtake the read.
     return found.catch((error: unknown) =>
-      from < this.startOffset ? remote.read(from, range) : Promise.reject(error),
+      this.#isRemote(from) ? remote.read(from, range) : Promise.reject(error),
     );
+  }
+
+  /** During a reset, the high watermark already covers old records that may never have been committed. */
+  #isRemote(at: Offset): boolean {
+    return at < this.startOffset || this.#isResetting;
   }
 
   /** Like `borrow`, but never waits for remote storage. */
@@ -309,9 +314,10 @@ export class ReplicaLog implements LogListener {
   ): Promise<TimedBatch | undefined> {
     const found = await this.#log.findTimestamp(timestamp, from).catch(this.corruptFiles.rethrow);
     // Search the bucket second, because records move there and could otherwise slip past both searches.
-    if (this.#remote !== undefined && from < this.startOffset) {
+    if (this.#remote !== undefined && this.#isRemote(from)) {
       const uploaded = await this.#remote.findTimestamp(timestamp, from);
       if (uploaded !== undefined) return uploaded.offset < below ? uploaded : undefined;
+      if (this.#isResetting) return undefined;
     }
     if (found === undefined || found.baseOffset >= below) return undefined;
     return {
