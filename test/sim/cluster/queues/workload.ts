@@ -82,7 +82,7 @@ export class SimQueues {
     this.#client = client;
     const layout = {
       partitions: 1,
-      replicationFactor: Math.min(3, brokers.length),
+      replicationFactor: Math.min(3, this.#cluster.swarm.machines ?? brokers.length),
       config: { 'replica.lag.time.max.ms': '1000' },
     };
     const [jobs] = await Promise.all([

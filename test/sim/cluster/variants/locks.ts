@@ -55,7 +55,7 @@ export class SimLocks {
     while (brokers.some(({ id }) => this.#cluster.image.brokers.get(id) === undefined))
       await world.sleep(50);
     const admin = await this.#connect(this.#cluster.clientRuntime('lock-admin'));
-    await prepareContention(admin, Math.min(3, brokers.length));
+    await prepareContention(admin, Math.min(3, this.#cluster.swarm.machines ?? brokers.length));
     for (const actor of [
       this.#transferLeaders(admin),
       ...[1, 2, 3].map((number) => this.#contend(`contender-${number}`)),
