@@ -140,7 +140,7 @@ async function startApiServer() {
     '--token-auth-file=tokens',
     '--service-cluster-ip-range=10.96.0.0/16',
     '--service-account-issuer=https://kubernetes.test',
-    '--service-account-key-file=tls.key',
+    '--service-account-key-file=tls.crt',
     '--service-account-signing-key-file=tls.key',
   ]);
   const connection = [

@@ -1,5 +1,5 @@
 /**
- * Writes to a new topic with Highwater's client and with kafkajs until SIGTERM, and prints "sent"
+ * Writes to a new topic with Highwater's client and with kafkajs until SIGTERM, and prints a line
  * after each round. A consumer group must then have received every record. Any failed send ends the
  * process with an error.
  *
@@ -52,7 +52,7 @@ void consumer.run((record) => void unread.delete(record.text()));
 
 async function write(
   client: string,
-  send: (records: { partition: number; value: string }[]) => Promise<unknown>,
+  send: (record: { partition: number; value: string }) => Promise<unknown>,
 ): Promise<void> {
   let slowestMs = 0;
   let round = 0;
@@ -63,7 +63,7 @@ async function write(
     }));
     for (const { value } of records) unread.add(value);
     const startMs = Date.now();
-    await send(records);
+    await Promise.all(records.map(send));
     slowestMs = Math.max(slowestMs, Date.now() - startMs);
     process.stdout.write(`${client} sent\n`);
     await sleep(500);
@@ -74,15 +74,14 @@ async function write(
 }
 
 await Promise.all([
-  write('highwater', (records) =>
-    Promise.all(records.map((record) => producer.send({ topic, ...record }))),
-  ),
-  write('kafkajs', (messages) => kafka.send({ topic, messages })),
+  write('highwater', (record) => producer.send({ topic, ...record })),
+  // One partition per call, or kafkajs may skip those whose leader moves (docs/client/kafka-clients.md).
+  write('kafkajs', (message) => kafka.send({ topic, messages: [message] })),
 ]);
 const deadlineMs = Date.now() + 60_000;
 while (unread.size > 0) {
   if (Date.now() > deadlineMs)
-    throw new Error(`${unread.size} acknowledged records were not consumed`);
+    throw new Error(`acknowledged, but not consumed: ${[...unread].join()}`);
   await sleep(100);
 }
 await Promise.all([kafka.disconnect(), hw.close()]);

@@ -1,6 +1,6 @@
 /**
  * Runs commands much as a container engine would: each with its own network namespace, IP address
- * and hosts file, as an unprivileged user on a read-only root. The bridge between them has a
+ * and hosts file, as an unprivileged user on a read-only root. The router between them has a
  * namespace too, so the machine's network is untouched, and everything ends with this process.
  */
 import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
@@ -16,7 +16,7 @@ import { root } from '../../support/repository.ts';
 export type DnsView = 'inside' | 'outside';
 
 interface PodOptions {
-  /** The last byte of the IP address, from 10 to 99. */
+  /** The last byte of the IP address, from 2 to 254. */
   readonly host: number;
   readonly view: DnsView;
   readonly command: readonly string[];
@@ -60,8 +60,8 @@ export class Pod {
 
 export class PodNetwork {
   readonly #directory = mkdtempSync(join(tmpdir(), 'highwater-pods-'));
-  readonly #bridge = new Pod(
-    `ip link add name pods up type bridge; ip address add ${ipOf(1)}/24 dev pods; echo; exec cat`,
+  readonly #router = new Pod(
+    `echo 1 > /proc/sys/net/ipv4/ip_forward; ip link set lo up; ip route add blackhole default; echo; exec cat`,
   );
   readonly #pods: Pod[] = [];
 
@@ -72,7 +72,7 @@ export class PodNetwork {
       '--mount',
       'sh',
       '-c',
-      'ip link add type bridge && ip link add type veth && curl --version',
+      'ip link add type veth && curl --version',
     ]);
     context.skip(status !== 0, 'run as root on Linux, with ip and curl installed');
     const network = new PodNetwork();
@@ -81,7 +81,7 @@ export class PodNetwork {
       for (const { output } of network.#pods) process.stderr.write(`${output.slice(-3000)}\n\n`);
     });
     for (const view of ['inside', 'outside']) writeFileSync(join(network.#directory, view), '');
-    await once(network.#bridge.child.stdout, 'data');
+    await once(network.#router.child.stdout, 'data');
     return network;
   }
 
@@ -101,16 +101,18 @@ export class PodNetwork {
 
   /** Packets to an address whose pod has stopped are dropped silently. */
   start({ host, view, command, env, mounts = {} }: PodOptions): Pod {
-    const bridge = this.#bridge.child.pid;
+    const router = this.#router.child.pid;
     const link = `pod${this.#pods.length}`;
     const volumes = Object.entries(mounts).map(
       ([path, name]) =>
         `mkdir -p ${path}; mount --bind '${this.volume(name)}' ${path}; chown -R ${userId} ${path}`,
     );
     const script = `
-      ip link add name eth0 address 02:00:00:00:00:${host} type veth peer name ${link} netns ${bridge}
-      nsenter --target ${bridge} --net ip link set ${link} master pods up
-      ip address add ${ipOf(host)}/24 dev eth0; ip link set eth0 up; ip link set lo up
+      ip link add name eth0 type veth peer name ${link} netns ${router}
+      nsenter --target ${router} --net sh -ec 'ip link set ${link} up
+        ip address add ${ipOf(1)} dev ${link}; ip route replace ${ipOf(host)} dev ${link}'
+      ip address add ${ipOf(host)} dev eth0; ip link set eth0 up; ip link set lo up
+      ip route add ${ipOf(1)} dev eth0; ip route add default via ${ipOf(1)}
       mount --bind '${join(this.#directory, view)}' /etc/hosts
       mount -t tmpfs -o mode=755 none /run; mkdir /run/bin /run/image; touch /run/bin/node
       mount --bind '${process.execPath}' /run/bin/node
@@ -128,7 +130,7 @@ export class PodNetwork {
   /** Like a kubelet's probe, this does not verify certificates. */
   probe(url: string): Promise<string> {
     return runCommand('nsenter', [
-      `--target=${this.#bridge.child.pid}`,
+      `--target=${this.#router.child.pid}`,
       '--net',
       'curl',
       '-fsSk',
@@ -141,7 +143,7 @@ export class PodNetwork {
   }
 
   async #close(): Promise<void> {
-    await Promise.all([...this.#pods, this.#bridge].map((pod) => pod.stop('SIGKILL')));
+    await Promise.all([...this.#pods, this.#router].map((pod) => pod.stop('SIGKILL')));
     rmSync(this.#directory, { recursive: true });
   }
 }
