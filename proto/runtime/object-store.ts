@@ -5,7 +5,8 @@
  * - A write or removal that fails may still take effect, even some time later.
  *
  * Keys are relative to the store's URL. They consist of names matching `[\w-][\w.-]*`, joined by
- * slashes. Operations time out by themselves, are never retried, and fail with `ObjectStoreError`.
+ * slashes. Operations are never retried, and fail with `ObjectStoreError`. Network requests time out
+ * by themselves.
  */
 export interface ObjectStore {
   /** The location, for messages. It never contains credentials. */
