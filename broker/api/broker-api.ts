@@ -55,7 +55,7 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<AdminApiOptions, 'storage' | 'settings' | 'hasRemoteStorage'> {
+    Pick<AdminApiOptions, 'storage' | 'settings' | 'remoteStorage'> {
   readonly nodeId: NodeId;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;

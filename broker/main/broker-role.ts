@@ -239,7 +239,7 @@ export class BrokerRole {
       lostLeaders: this.#runtime.streams.lostLeaders,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
-      hasRemoteStorage: machine.objectStore !== undefined,
+      remoteStorage: machine.objectStore && this.tiering,
       settings: this.#options.settings,
     });
     this.#shareLeaders = api.shareLeaders;

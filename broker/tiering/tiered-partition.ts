@@ -17,11 +17,11 @@ import type {
 } from '../replication/remote-tier.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
 import { manifestBytes } from './core/manifest.ts';
-import { deletableEnd } from './core/tiering-policy.ts';
+import { deletableEnd, hasGap } from './core/tiering-policy.ts';
 import { whenDownloaded } from './download-cache.ts';
 import { RemoteReader } from './remote-reader.ts';
 import { TieringContext } from './tiering-context.ts';
-import { Uploader } from './uploader.ts';
+import { gapError, Uploader } from './uploader.ts';
 
 /** How long a follower may go on serving records that the leader has deleted from the bucket. */
 const maxManifestAgeMs = 5_000;
@@ -128,7 +128,9 @@ export class TieredPartition implements RemoteTier {
     const manifest = this.#manifest;
     if (manifest !== undefined && from >= manifest.startOffset && from < manifest.endOffset)
       return this.#reader.read(manifest, from, range);
-    const { logStartOffset, logEndOffset } = this.#replica;
+    const { logStartOffset, localStartOffset, logEndOffset } = this.#replica;
+    if (manifest !== undefined && from >= manifest.endOffset && hasGap(manifest, localStartOffset))
+      throw gapError(manifest, localStartOffset);
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${from} is neither on this replica nor in remote storage`,
@@ -168,9 +170,7 @@ export class TieredPartition implements RemoteTier {
     const context = this.#context;
     const { leaderEpoch, localStartOffset: localStart } = this.#replica;
     try {
-      const stored = await context.manifestRequests.run(() =>
-        context.bucket(this.#replica).readManifest(),
-      );
+      const stored = await context.manifestRequests.run(() => context.readManifest(this.#replica));
       const atMs = context.clock.now();
       this.#adopt(stored?.manifest, {
         leaderEpoch,

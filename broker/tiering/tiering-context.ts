@@ -2,7 +2,8 @@
 import type { Extent, ObjectIndex } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -10,8 +11,9 @@ import { type ObjectStore, ObjectStoreError } from '../../proto/runtime/object-s
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import type { LogKey } from '../storage/log-key.ts';
 import type { BlockBatches } from './bucket-format.ts';
+import { requireMarker } from './bucket-marker.ts';
 import { DownloadCache } from './download-cache.ts';
-import { PartitionBucket } from './partition-bucket.ts';
+import { PartitionBucket, type StoredManifest } from './partition-bucket.ts';
 
 const MiB = 1024 * 1024;
 
@@ -91,13 +93,30 @@ export class TieringContext {
     this.pages = new DownloadCache(clock, 8 * MiB);
   }
 
-  bucket(key: LogKey): PartitionBucket {
+  get clusterId(): ClusterId {
+    const { clusterId } = this.options.image();
+    invariant(clusterId !== undefined, 'a broker that uses its bucket must know its cluster');
+    return clusterId;
+  }
+
+  get store(): ObjectStore {
     const { store, nodeId } = this.options;
-    if (store !== undefined) return new PartitionBucket(store, key);
+    if (store !== undefined) return store;
     throw new HighwaterError(
       'REMOTE_STORAGE_UNAVAILABLE',
       `broker ${nodeId} hosts a tiered topic but has no bucket; restart it with --remote-storage`,
     );
+  }
+
+  bucket(key: LogKey): PartitionBucket {
+    return new PartitionBucket(this.store, key);
+  }
+
+  /** Resolves to undefined only if the cluster's own bucket holds nothing of the partition. */
+  async readManifest(key: LogKey): Promise<StoredManifest | undefined> {
+    const stored = await this.bucket(key).readManifest();
+    if (stored === undefined) await requireMarker(this.store, this.clusterId);
+    return stored;
   }
 
   /** Runs an upload once its object fits in memory. Small ones do not wait behind large ones. */

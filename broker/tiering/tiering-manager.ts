@@ -3,11 +3,14 @@
  * without a bucket or tiered topics runs no timer.
  */
 
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import { PartitionDriver } from '../replication/partition-driver.ts';
 import type { RemoteTiers } from '../replication/replica-manager.ts';
 import { cleanDeletedTopics } from './bucket-cleaner.ts';
+import { writeMarker } from './bucket-marker.ts';
 import { TieredPartition } from './tiered-partition.ts';
 import { TieringContext, type TieringCounts, type TieringOptions } from './tiering-context.ts';
 
@@ -27,6 +30,18 @@ export class TieringManager implements RemoteTiers {
 
   get counts(): TieringCounts {
     return this.#context.counts;
+  }
+
+  /** Makes this broker's bucket the one that all brokers must use. */
+  async markBucket(): Promise<void> {
+    const { store, clusterId } = this.#context;
+    try {
+      await writeMarker(store, clusterId);
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError)) throw error;
+      const code = error.kind === 'unavailable' ? 'REMOTE_STORAGE_UNAVAILABLE' : 'INVALID_CONFIG';
+      throw new HighwaterError(code, `remote storage is not ready: ${error.message}`);
+    }
   }
 
   update(replica: PartitionDriver): void {

@@ -26,7 +26,7 @@ import {
   raiseStart,
   skipTo,
 } from './core/manifest.ts';
-import { expiredEnd, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
+import { expiredEnd, hasGap, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
 import { UploadBacklog } from './core/upload-backlog.ts';
 import { PartitionBucket, type StoredManifest } from './partition-bucket.ts';
 import { TieringContext } from './tiering-context.ts';
@@ -79,7 +79,10 @@ export class Uploader {
   tick(): void {
     const nowMs = this.#context.clock.now();
     this.#updateBacklog();
-    if (this.#stored !== undefined) this.#orphans.tick(this.#stored.manifest);
+    const manifest = this.#stored?.manifest;
+    // If an old manifest was put back, the unlisted objects hold the records of the gap.
+    if (manifest !== undefined && !hasGap(manifest, this.#replica.localStartOffset))
+      this.#orphans.tick(manifest);
     if (!this.#isRunning && nowMs >= (this.#failure?.retryAtMs ?? nowMs)) void this.#run();
   }
 
@@ -151,9 +154,9 @@ export class Uploader {
 
   async #claim(): Promise<StoredManifest> {
     const stored = await this.#context.manifestRequests.run(async () => {
-      const found = await this.#bucket.readManifest();
-      const { clusterId, revision } = this.#context.options.image();
-      invariant(clusterId !== undefined, 'a broker with replicas must know its cluster');
+      const found = await this.#context.readManifest(this.#replica);
+      const { clusterId, options } = this.#context;
+      const { revision } = options.image();
       const writer = { clusterId, revision, leaderEpoch: this.epoch };
       const current = found?.manifest ?? emptyManifest(writer, this.#replica.localStartOffset);
       const claimed = claimManifest(current, writer);
@@ -224,6 +227,8 @@ export class Uploader {
         });
         return this.#write(skipTo(manifest, step.to), stored);
       }
+      case 'report-gap':
+        throw gapError(manifest, replica.localStartOffset);
       case undefined:
         return undefined;
     }
@@ -345,4 +350,11 @@ export class Uploader {
         'the partition leader changed; retry the request',
       );
   }
+}
+
+export function gapError({ endOffset }: Manifest, localStart: Offset): HighwaterError {
+  return new HighwaterError(
+    'DAMAGED_LOG',
+    `offsets ${endOffset} to ${localStart - 1} are neither on this broker nor in its bucket; check remote-storage and put back the latest manifest, or delete the records before offset ${localStart}`,
+  );
 }

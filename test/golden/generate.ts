@@ -5,9 +5,10 @@
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
+import { captureBucket } from './capture-bucket.ts';
 import { captureGrpc } from './capture-grpc.ts';
 import { packDirectory, writeNode } from './capture-node.ts';
 import { captureWire } from './capture-wire.ts';
@@ -27,6 +28,7 @@ const kinds: Readonly<Record<string, (target: string) => Promise<void>>> = {
   node: saveNode,
   wire: saveWire,
   'grpc.json.gz': saveGrpc,
+  bucket: saveBucket,
 };
 
 async function saveNode(target: string): Promise<void> {
@@ -52,6 +54,14 @@ async function saveWire(target: string): Promise<void> {
 async function saveGrpc(target: string): Promise<void> {
   const text = JSON.stringify(await captureGrpc());
   await writeFile(join(target, 'grpc.json.gz'), gzipSync(text, { level: 9 }));
+}
+
+async function saveBucket(target: string): Promise<void> {
+  for (const [key, bytes] of await captureBucket()) {
+    const path = join(target, 'bucket', `${key}.gz`);
+    await mkdir(dirname(path), { recursive: true });
+    await writeFile(path, gzipSync(bytes, { level: 9 }));
+  }
 }
 
 await generate(process.argv[2] ?? '');

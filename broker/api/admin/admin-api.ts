@@ -63,7 +63,8 @@ export interface AdminApiOptions {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
-  readonly hasRemoteStorage?: boolean;
+  /** Undefined if the node has no bucket. */
+  readonly remoteStorage?: { markBucket(): Promise<void> } | undefined;
 }
 
 export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings'> {
@@ -157,7 +158,10 @@ export class AdminApi {
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
     if (newTopicSettings[kind]?.(request).get('remote.storage.enable') === 'true')
-      this.#requireRemoteStorage();
+      await this.#prepareRemoteStorage(
+        context,
+        request as AdminChange<'createTopic' | 'alterTopic'>,
+      );
     if (hasLevelTwoOptions[kind]?.(request) === true)
       requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
     return admission.audited(context, kind, request, () =>
@@ -382,14 +386,24 @@ export class AdminApi {
     return find(metadata.image);
   }
 
-  #requireRemoteStorage(): void {
-    const { metadata, hasRemoteStorage, nodeId } = this.#options;
+  /** The first topic that uses remote storage decides which bucket is the cluster's. */
+  async #prepareRemoteStorage(
+    context: RequestContext,
+    { validateOnly }: AdminChange<'createTopic' | 'alterTopic'>,
+  ): Promise<void> {
+    const { metadata, remoteStorage, nodeId } = this.#options;
     requireFeature(metadata.image.featureLevel, 'tieredStorage');
-    if (hasRemoteStorage) return;
-    const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
-    throw new HighwaterError('INVALID_CONFIG', message, {
-      facts: { setting: 'remote.storage.enable' },
-    });
+    if (remoteStorage === undefined) {
+      const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
+      throw new HighwaterError('INVALID_CONFIG', message, {
+        facts: { setting: 'remote.storage.enable' },
+      });
+    }
+    if (validateOnly) return;
+    const earlier = await this.#findTopic(context, ({ topics }) =>
+      topics.values().find(({ settings }) => settings.remoteStorage),
+    );
+    if (earlier === undefined) await remoteStorage.markBucket();
   }
 
   #storage(): LocalStorage {

@@ -97,14 +97,12 @@ export function raiseStart(
   });
 }
 
-/** Empties the manifest and continues at `start`, beyond its end. */
+/** Continues an empty manifest at `start`, beyond its end. */
 export function skipTo(manifest: Manifest, start: Offset): Manifest {
   return nextVersion(manifest, {
     startOffset: start,
     endOffset: start,
     epochs: [],
-    pages: [],
-    objects: [],
   });
 }
 

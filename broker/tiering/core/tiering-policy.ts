@@ -21,22 +21,31 @@ export interface UploadInput {
 
 export type UploadStep =
   | { readonly kind: 'upload' | 'raise-start' | 'delete-local' | 'skip'; readonly to: Offset }
-  | { readonly kind: 'write-page' };
+  | { readonly kind: 'write-page' | 'report-gap' };
 
 /** The leader's next step, or undefined if it has nothing to do. */
 export function nextUploadStep(manifest: Manifest, input: UploadInput): UploadStep | undefined {
   const { startOffset, endOffset } = manifest;
   const { localStart, stableEnd, deleteBefore } = input;
-  // Before the topic was tiered, retention may have gone further here than on the first uploader.
-  if (localStart > endOffset) return { kind: 'skip', to: localStart };
   const start = offset(Math.min(deleteBefore, endOffset));
   if (start > startOffset) return { kind: 'raise-start', to: start };
+  if (hasGap(manifest, localStart)) return { kind: 'report-gap' };
+  // Before the topic was tiered, retention may have gone further here than on the first uploader.
+  if (localStart > endOffset) return { kind: 'skip', to: localStart };
   if (localStart < startOffset && startOffset <= stableEnd)
     return { kind: 'delete-local', to: startOffset };
   if (manifest.objects.length > input.objectsPerPage) return { kind: 'write-page' };
   // Even records to be deleted are uploaded first, so that the manifest always ends between batches.
   const isDue = input.isUploadDue || deleteBefore > endOffset;
   return isDue && stableEnd > endOffset ? { kind: 'upload', to: stableEnd } : undefined;
+}
+
+/**
+ * Whether offsets are missing between uploaded records and the local log. A manifest can continue
+ * after them only once it is empty, and only retention or an operator may empty it.
+ */
+export function hasGap({ startOffset, endOffset }: Manifest, localStart: Offset): boolean {
+  return startOffset < endOffset && endOffset < localStart;
 }
 
 /**

@@ -251,6 +251,51 @@ describe('uploads', () => {
     expect(await read()).toEqual(['b', 'c']);
   });
 
+  it('never go to another bucket, whose emptiness also moves no consumer', async () => {
+    const scenario = await start();
+    const { world, cluster, admin, run, until, replica, send, upload, objectKeys } = scenario;
+    await upload('a');
+    await scenario.untilRemote(3);
+    const { objects } = cluster.bucket;
+    const original = new Map(objects);
+    objects.clear();
+    await run(admin.createTopic({ name: 'u', assignment: [[3]], config: tiered }));
+    await run(admin.elect(target, { leader: 3 }));
+    await until(() => replica(3)?.isLeader === true);
+    await send('b');
+    await world.time.advance(1_000);
+    expect(objectKeys()).toEqual([]);
+    expect(replica(3)?.log.remote?.uploadStatus?.problem).toContain("not this cluster's bucket");
+    expect(await kafkaOffset(scenario, -2, 3)).toMatchObject({ errorCode: 56 });
+
+    for (const [key, bytes] of original) objects.set(key, bytes);
+    await scenario.untilRemote(3);
+    await world.time.advance(1_000);
+    expect(await scenario.read()).toEqual(['a', 'b']);
+  });
+
+  it('stop at an outdated manifest, and remove nothing until the operator gives up its records', async () => {
+    const scenario = await start([2]);
+    const { world, cluster, admin, topicId, run, replica, upload, read, objectKeys } = scenario;
+    const { objects } = cluster.bucket;
+    await upload('a');
+    const outdated = [...objects].filter(([key]) => key === `manifests/${topicId}/0`);
+    await upload('b');
+    await world.time.advance(1_000);
+    cluster.node(2)?.kill();
+    for (const [key, bytes] of outdated) objects.set(key, bytes);
+    cluster.node(2)?.start();
+    await scenario.send('c');
+    await world.time.advance(3_000);
+    expect(objectKeys()).toHaveLength(2);
+    expect(replica(2)?.log.remote?.uploadStatus?.problem).toContain('offsets 1 to 1 are neither');
+    expect(await kafkaFetch(scenario, { t: 1 })).toMatchObject([{ errorCode: 56 }]);
+
+    await run(admin.deleteRecords({ ...target, before: 2n }));
+    await scenario.untilRemote();
+    expect(await read()).toEqual(['c']);
+  });
+
   it('stop instead of replacing a lost manifest', async () => {
     const { world, cluster, topicId, until, replica, send, upload } = await start([2]);
     await upload('a');
@@ -325,6 +370,12 @@ describe('tiering settings', () => {
       ['local.retention.ms', '-1', 'local.retention.ms=-1 keeps more than retention.ms=604800000'],
     ] as const)
       await expect(run(admin.alterTopic('t', { [name]: value }))).rejects.toThrow(message);
+  });
+
+  it('are refused if the first topic finds the bucket forbidden', async () => {
+    const { cluster, admin, run } = await start([2], {});
+    cluster.bucket.behavior = () => forbidden;
+    await expect(run(admin.alterTopic('t', tiered))).rejects.toThrow('remote storage is not ready');
   });
 
   it('are refused by a broker without a bucket', async () => {

@@ -29,7 +29,11 @@ describe('nextUploadStep', () => {
     [{ isUploadDue: true, stableEnd: offset(6) }, undefined],
     [{ deleteBefore: 8 }, { kind: 'raise-start', to: 6 }],
     [{ objectsPerPage: 2 }, { kind: 'write-page' }],
-    [{ localStart: offset(7) }, { kind: 'skip', to: 7 }],
+    [{ localStart: offset(7) }, { kind: 'report-gap' }],
+    [
+      { localStart: offset(7), deleteBefore: 7 },
+      { kind: 'raise-start', to: 6 },
+    ],
   ])('given %j decides on %j', (input, step) => {
     expect(nextUploadStep(manifest, { ...idle, ...input })).toEqual(step);
   });
