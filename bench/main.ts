@@ -1,7 +1,7 @@
 /** `npm run -s bench -- <name> [options]` */
 
 import type { Bench } from './harness/bench.ts';
-import { parseBenchArguments, renderSaved, runBench } from './harness/run.ts';
+import { parseBenchArguments, runBench } from './harness/run.ts';
 
 /** The benchmarks by name, imported on demand. */
 const benches: Readonly<Record<string, () => Promise<Bench>>> = {
@@ -25,7 +25,6 @@ async function main(): Promise<number> {
   const load = options.name === undefined ? undefined : benches[options.name];
   if (options.isHelp && load !== undefined) return explain(await load());
   if (load === undefined) return usage(options.name, options.isHelp);
-  if (options.renderPath !== undefined) return renderSaved(await load(), options.renderPath);
   return runBench(await load(), options);
 }
 
@@ -39,7 +38,6 @@ function usage(name: string | undefined, isHelp: boolean): number {
     '--rows A,B     Run only these rows. "<name> --help" lists them.',
     '--scale N      Shrink the load by a factor such as 0.01, as a smoke test. The run is not valid.',
     '--data PATH    Data directory, which must be on a real disk (default: bench/results/data).',
-    '--render FILE  Measure nothing: draw a saved report as SVG beside it, and print a Markdown table.',
   ];
   process.stderr.write(`${lines.join('\n')}\n`);
   return isHelp ? 0 : 2;

@@ -13,8 +13,19 @@ import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cl
 import { presentComparison } from './presentation.ts';
 import { type Flush, partitionCount, System } from './system.ts';
 
-/** Each row is a method of `Comparison`. A restarted node is cold, so `failover` follows the others. */
-const rows = ['throughput', 'latency', 'flushed', 'transactions', 'nats', 'failover'] as const;
+/**
+ * Each row is a method of `Comparison`. The many small requests of `transactions` warm up the code
+ * that later rows use. A restarted node is cold, so `failover` comes last.
+ */
+const rows = [
+  'transactions',
+  'throughput',
+  'flushed',
+  'latency',
+  'queue',
+  'nats',
+  'failover',
+] as const;
 type Row = (typeof rows)[number];
 
 const goals: ReadonlyArray<Goal & { readonly row: Row }> = [
@@ -61,6 +72,12 @@ const goals: ReadonlyArray<Goal & { readonly row: Row }> = [
     meaning: 'commits per second ÷ Kafka',
   },
   {
+    row: 'queue',
+    key: 'queue_vs_kafka',
+    goal: { atLeast: 1 },
+    meaning: 'records that a share group acknowledges per second ÷ Kafka',
+  },
+  {
     row: 'failover',
     key: 'same_client_kill_gap_ms',
     goal: { atMost: 1000 },
@@ -77,15 +94,17 @@ const parity: Parity = {
   kafka: [kafkaVersion, jvmFlags.join(' '), ...kafkaSettings],
   warm_up:
     'small batches, then Kafka: 3 to 6 rounds, until two agree within 15%; Highwater: 2 rounds per client',
-  throughput: '1 GB per round, acknowledged from and read from the page cache',
+  throughput: '1 GB per round, acknowledged from the page cache, and read from it after writeback',
   flushed: 'the same with flush=ack on Highwater and flush.messages=1 on Kafka',
   latency:
     'open loop at half the throughput of the slower system; includes the linger, but not the first second',
   transactions:
     'one producer, 10 records over 3 partitions with flush=os; coordinator logs at their default durability',
+  queue:
+    '8 share consumers drain 1 GB (250 MB with --quick) and accept every record; a new group per round, at its defaults',
   nats: `${natsVersion}, nats.go, 6 file streams, an acknowledgement per message, 8,192 in flight; 250 MB per round with --quick; not interleaved`,
   failover:
-    'one partition, 1,000 records/s, client and failure detection at their defaults; Kafka has one trial with --quick',
+    'one partition, 1,000 records/s, client and failure detection at their defaults, metadata older than 5 s; Kafka has one trial with --quick',
   checked: 'every round is read back, and its record count and fingerprints must match',
 };
 
@@ -129,6 +148,8 @@ class Comparison {
   readonly #roundCount: number;
   /** The size of a throughput round. */
   readonly #records: number;
+  /** The size of a round in the rows that pay for each record. */
+  readonly #shortRoundRecords: number;
   /** The length of a timed round. */
   readonly #seconds: number;
   #isWarm = false;
@@ -141,6 +162,7 @@ class Comparison {
     this.#kafka = kafka;
     this.#roundCount = context.isQuick ? 3 : 7;
     this.#records = Math.ceil(1_000_000 * context.scale);
+    this.#shortRoundRecords = Math.ceil(this.#records / (context.isQuick ? 4 : 1));
     this.#seconds = (context.isQuick ? 6 : 20) * context.scale;
   }
 
@@ -186,6 +208,11 @@ class Comparison {
       };
       return { same_client_latency: () => run(this.#ours), kafka_latency: () => run(this.#kafka) };
     };
+    // A light load makes as many requests, and leaves CPU time for the JIT compilers.
+    await rounds.warmUp(1, {
+      same_client_light_load: () => this.#ours.latency(rate / 4, this.#seconds),
+      kafka_light_load: () => this.#kafka.latency(rate / 4, 5 * this.#seconds),
+    });
     await rounds.warmUp(1, contenders());
     await rounds.measure(
       this.#roundCount,
@@ -216,17 +243,17 @@ class Comparison {
 
   async transactions(): Promise<void> {
     const rounds = this.#rounds;
-    const ours = (seconds: number) => ({
-      same_client_transactions: () => this.#ours.transactions(seconds),
+    const seconds = this.#seconds;
+    const ours = { same_client_transactions: () => this.#ours.transactions(seconds) };
+    const kafka = { kafka_transactions: () => this.#kafka.transactions(seconds) };
+    // One producer warms a coordinator so slowly that rounds agree while it is still speeding up.
+    await rounds.warmUp(1, {
+      same_client_many_producers: () => this.#ours.transactions(2 * seconds, 8),
+      kafka_many_producers: () => this.#kafka.transactions(12 * seconds, 8),
     });
-    const kafka = (seconds: number) => ({
-      kafka_transactions: () => this.#kafka.transactions(seconds),
-    });
-    await this.#warmUp();
-    // The coordinators are still cold, and short rounds would agree while they are speeding up.
-    await rounds.warmUpUntilStable('per_s', kafka(2 * this.#seconds));
-    await rounds.warmUp(2, ours(2 * this.#seconds));
-    await rounds.measure(this.#roundCount, { ...ours(this.#seconds), ...kafka(this.#seconds) });
+    await rounds.warmUpUntilStable('per_s', kafka);
+    await rounds.warmUp(1, ours);
+    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
     rounds.addRatio(
       'transactions_vs_kafka',
       'same_client_transactions_per_s',
@@ -234,11 +261,22 @@ class Comparison {
     );
   }
 
+  async queue(): Promise<void> {
+    const rounds = this.#rounds;
+    const records = this.#shortRoundRecords;
+    const ours = { same_client_queue: await this.#ours.prepareQueue(records) };
+    const kafka = { kafka_queue: await this.#kafka.prepareQueue(records) };
+    await rounds.warmUp(5, { ...ours, ...kafka });
+    await rounds.warmUpUntilStable('per_s', kafka);
+    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
+    rounds.addRatio('queue_vs_kafka', 'same_client_queue_per_s', 'kafka_queue_per_s');
+  }
+
   /** NATS is compiled ahead of time, so it needs no warm-up, and shorter rounds are fair to it. */
   async nats(): Promise<void> {
     await using cluster = await startNats(await this.#context.freshDirectory('nats'));
     const nats = new System('nats', cluster);
-    const records = Math.ceil(this.#records / (this.#context.isQuick ? 4 : 1));
+    const records = this.#shortRoundRecords;
     await this.#rounds.measure(this.#roundCount, { nats: () => nats.throughput(records, 'os') });
   }
 
@@ -257,8 +295,11 @@ class Comparison {
     const { kafka, ...ours } = this.#throughputRounds('os');
     // Both sides start with many small batches, because JIT compilers count calls and not bytes.
     await this.#load.warmUp(warmUpLoad(this.#context));
+    const smallBatches = (system: System) => () =>
+      system.throughput(Math.ceil(this.#records / 10), 'os', 16 * 1024);
     await this.#rounds.warmUp(1, {
-      kafka_small_batches: () => this.#kafka.latency(10, 2 * this.#seconds),
+      same_client_small_batches: smallBatches(this.#ours),
+      kafka_small_batches: smallBatches(this.#kafka),
     });
     await this.#rounds.warmUpUntilStable('produce_MB_per_s', { kafka });
     await this.#rounds.warmUp(2, ours);

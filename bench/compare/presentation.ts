@@ -1,7 +1,8 @@
 /** Turns the figures of `compare` into the chart and table of the performance page. */
 import type { BenchOutcome, Presentation } from '../harness/bench.ts';
 import { barPanel, colors } from '../harness/chart.ts';
-import { formatFigure } from '../harness/figures.ts';
+import { type Figures, formatFigure } from '../harness/figures.ts';
+import { kafkaVersion } from '../peers/locations.ts';
 
 const systems = [
   { name: 'same_client', label: 'Highwater, franz-go', color: colors.blue },
@@ -23,11 +24,21 @@ const tabulated = {
   latency_p50_ms: 'Write latency at half load, median (ms)',
   latency_p99_ms: 'Write latency at half load, p99 (ms)',
   transactions_per_s: 'Transactions per second, one producer',
+  queue_per_s: 'Queue records acknowledged per second',
   kill_gap_ms: 'Write stall when the leader is killed (ms)',
 };
 
+function listKafkaWins(figures: Figures): string[] {
+  return Object.entries(tabulated).flatMap(([figure, title]) => {
+    const [ours, kafka] = [figures[`same_client_${figure}`], figures[`kafka_${figure}`]];
+    if (ours === undefined || kafka === undefined) return [];
+    const isRate = figure.endsWith('per_s');
+    return (isRate ? kafka > ours : kafka < ours) ? [`*${title.replace(/ \(.*/, '')}*`] : [];
+  });
+}
+
 /** Leaves out whatever was not measured. */
-export function presentComparison({ figures }: BenchOutcome): Presentation {
+export function presentComparison({ figures, samples }: BenchOutcome): Presentation {
   const bars = (figure: string) =>
     systems.flatMap((system) => {
       const value = figures[`${system.name}_${figure}`];
@@ -35,13 +46,25 @@ export function presentComparison({ figures }: BenchOutcome): Presentation {
     });
   const measured = (titles: Readonly<Record<string, string>>) =>
     Object.entries(titles).filter(([figure]) => bars(figure).length > 0);
+  const cell = (key: string): string => {
+    const values = samples[key] ?? [];
+    const range = [Math.min(...values), Math.max(...values)].map(formatFigure).join('–');
+    return formatFigure(figures[key]) + (values.length > 1 ? ` <sub>${range}</sub>` : '');
+  };
+  const times = (key: string): string => `${figures[key]?.toFixed(1)}×`;
   return {
+    headline: [
+      `Highwater **writes at ${times('same_client_produce_vs_kafka')} and reads at ${times('same_client_consume_vs_kafka')}** the speed of`,
+      `a warm Apache Kafka ${kafkaVersion}, when both use the same Kafka client. With its own Node client, it writes at`,
+      `${times('os_1KB_vs_kafka_best')} and reads at ${times('consume_1KB_vs_kafka')}.`,
+    ].join('\n'),
+    summary: `**Where Kafka wins** with the same client: ${listKafkaWins(figures).join('; ') || 'no row of this run'}.`,
     panels: measured(charted).map(([figure, title]) => barPanel(title, bars(figure))),
     table: [
       ['', ...systems.map(({ label }) => label)],
       ...measured(tabulated).map(([figure, title]) => [
         title,
-        ...systems.map(({ name }) => formatFigure(figures[`${name}_${figure}`])),
+        ...systems.map(({ name }) => cell(`${name}_${figure}`)),
       ]),
     ],
   };

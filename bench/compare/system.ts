@@ -2,6 +2,7 @@
 import { until } from '../../broker/testing/cluster-view.ts';
 import type { Figures } from '../harness/figures.ts';
 import { diskMegabytes } from '../harness/machine.ts';
+import { finishWriteback } from '../harness/page-cache.ts';
 import { type DriverResult, type DriverTopic, drive, driverValueBytes } from '../load/driver.ts';
 import { measureWriteAndRead } from '../load/load-cluster.ts';
 import { checkTally } from '../load/values.ts';
@@ -30,6 +31,7 @@ const flushSettings = {
 } as const;
 
 export const partitionCount = 6;
+const shareConsumers = 8;
 const recordsPerTransaction = 10;
 /** By default, franz-go refreshes metadata at most every 5 s. An earlier kill would measure that. */
 const killAtSecond = 6;
@@ -46,13 +48,14 @@ export class System {
     this.#cluster = cluster;
   }
 
-  /** Writes `records` as fast as possible, and then reads them. */
-  throughput(records: number, flush: Flush): Promise<Figures> {
+  /** Writes `records` as fast as possible, and then reads them. A `batchBytes` of 0 is the client's default. */
+  throughput(records: number, flush: Flush, batchBytes = 0): Promise<Figures> {
+    const limit = { 'batch-bytes': batchBytes };
     const toTransfer = (result: DriverResult) => ({ ...result, tally: result });
     return this.#withTopic(partitionCount, flush, (topic) =>
       measureWriteAndRead(this.#cluster.nodes, driverValueBytes, {
-        write: () => drive('produce', topic, { records }).then(toTransfer),
-        read: () => drive('consume', topic).then(toTransfer),
+        write: () => drive('produce', topic, { records, ...limit }).then(toTransfer),
+        read: () => drive('consume', topic, limit).then(toTransfer),
       }),
     );
   }
@@ -67,13 +70,25 @@ export class System {
     });
   }
 
-  transactions(seconds: number): Promise<Figures> {
+  transactions(seconds: number, clients = 1): Promise<Figures> {
     return this.#withTopic(3, 'os', async (topic) => {
-      const written = await drive('transact', topic, { seconds });
+      const written = await drive('transact', topic, { seconds, clients });
       checkTally(written, await drive('consume', topic, { committed: true }));
       const commits = written.records / recordsPerTransaction;
       return { per_s: commits / written.seconds, p50_ms: written.p50Ms, p99_ms: written.p99Ms };
     });
+  }
+
+  /** Fills a topic, and returns a round in which a new share group acknowledges all its records. */
+  async prepareQueue(records: number): Promise<() => Promise<Figures>> {
+    const { topic } = await this.#createTopic(partitionCount, 'os');
+    const written = await drive('produce', topic, { records });
+    await finishWriteback();
+    return async () => {
+      const acknowledged = await drive('share', topic, { clients: shareConsumers });
+      checkTally(written, acknowledged);
+      return { per_s: acknowledged.records / acknowledged.seconds };
+    };
   }
 
   /** Kills a partition's leader under light load, and restarts it once the producer has finished. */
@@ -103,15 +118,24 @@ export class System {
     flush: Flush,
     run: (topic: DriverTopic, created: DriverResult) => Promise<Figures>,
   ): Promise<Figures> {
-    const { brokers, nodes } = this.#cluster;
-    const protocol = this.#kind === 'nats' ? 'nats' : 'kafka';
-    const topic = { protocol, brokers, partitions, topic: `round-${this.#topics++}` } as const;
+    const { nodes } = this.#cluster;
     const used = (): Promise<number> => diskMegabytes(nodes.map(({ data }) => data));
     const limit = (await used()) + leftoverMegabytes;
-    const created = await drive('create', topic, { config: flushSettings[this.#kind][flush] });
+    const { topic, created } = await this.#createTopic(partitions, flush);
     const figures = await run(topic, created);
     await drive('delete', topic);
     await until(used, (megabytes) => megabytes <= limit, `${topic.topic} is deleted`, 120_000);
     return figures;
+  }
+
+  async #createTopic(
+    partitions: number,
+    flush: Flush,
+  ): Promise<{ topic: DriverTopic; created: DriverResult }> {
+    const { brokers } = this.#cluster;
+    const protocol = this.#kind === 'nats' ? 'nats' : 'kafka';
+    const topic = { protocol, brokers, partitions, topic: `round-${this.#topics++}` } as const;
+    const created = await drive('create', topic, { config: flushSettings[this.#kind][flush] });
+    return { topic, created };
   }
 }

@@ -38,6 +38,9 @@ func connect(options ...kgo.Opt) *kgo.Client {
 			kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
 		)
 	}
+	if limit := int32(*batchBytes); limit > 0 {
+		options = append(options, kgo.ProducerBatchMaxBytes(limit), kgo.FetchMaxPartitionBytes(limit))
+	}
 	return must(kgo.NewClient(options...))
 }
 
@@ -118,35 +121,53 @@ func waitUntilDue(start time.Time, index int) time.Time {
 }
 
 func transact(ctx context.Context) result {
-	client := connect(kgo.TransactionalID(*topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	commit := func(batch ...*kgo.Record) {
-		check(client.BeginTransaction())
-		for _, record := range batch {
-			client.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
-		}
-		check(client.Flush(ctx))
-		check(client.EndTransaction(ctx, kgo.TryCommit))
+	producers := make([]*kgo.Client, *clients)
+	for index := range producers {
+		producers[index] = connect(kgo.TransactionalID(fmt.Sprintf("%s-%d", *topic, index)),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
-	// The first transaction on a cluster waits for the coordinator's topic to be created.
-	retry(func() error {
-		_, _, err := client.ProducerID(ctx)
-		return err
+	inParallel(producers, func(client *kgo.Client) {
+		// The first transaction on a cluster waits for the coordinator's topic to be created.
+		retry(func() error {
+			_, _, err := client.ProducerID(ctx)
+			return err
+		})
+		commit(ctx, client, &kgo.Record{})
 	})
-	commit(&kgo.Record{})
 	ring := newValueRing()
 	meter, start := startMeter(), time.Now()
-	for index := 0; hasMore(index, time.Since(start)); index += recordsPerTransaction {
-		began := time.Now()
-		batch := make([]*kgo.Record, recordsPerTransaction)
-		for at := range batch {
-			batch[at] = &kgo.Record{Partition: int32(at % *partitions), Value: ring.at(index + at)}
+	inParallel(producers, func(client *kgo.Client) {
+		for index := 0; hasMore(index, time.Since(start)); index += recordsPerTransaction {
+			began := time.Now()
+			batch := make([]*kgo.Record, recordsPerTransaction)
+			for at := range batch {
+				batch[at] = &kgo.Record{Partition: int32(at % *partitions), Value: ring.at(index + at)}
+			}
+			commit(ctx, client, batch...)
+			for _, record := range batch {
+				meter.acknowledge(record.Value, began)
+			}
 		}
-		commit(batch...)
-		for _, record := range batch {
-			meter.acknowledge(record.Value, began)
-		}
-	}
+	})
 	return meter.result()
+}
+
+func commit(ctx context.Context, client *kgo.Client, batch ...*kgo.Record) {
+	check(client.BeginTransaction())
+	for _, record := range batch {
+		client.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+	}
+	check(client.Flush(ctx))
+	check(client.EndTransaction(ctx, kgo.TryCommit))
+}
+
+func endOffsets(ctx context.Context, client *kgo.Client) map[int32]kadm.ListedOffset {
+	var ends kadm.ListedOffsets
+	retry(func() (err error) {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, *topic)
+		return errors.Join(err, ends.Error())
+	})
+	return ends[*topic]
 }
 
 // consume reads to the end offsets instead of to an expected count, so that it sees duplicates.
@@ -181,12 +202,7 @@ func consume(ctx context.Context) result {
 		}
 		stop()
 	}
-	var ends kadm.ListedOffsets
-	retry(func() (err error) {
-		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, *topic)
-		return errors.Join(err, ends.Error())
-	})
-	for partition, end := range ends[*topic] {
+	for partition, end := range endOffsets(ctx, client) {
 		for positions[partition] < end.Offset {
 			poll(ctx)
 		}

@@ -18,6 +18,7 @@ const usage = `usage: driver <command> [options]
   produce   Write random records with acks=all.
   transact  Commit transactions of 10 records, one after another.
   consume   Read the whole topic. "records" and "sum" must equal the producer's.
+  share     Read and acknowledge the whole topic in a new share group.
   delete    Delete the topic.
 
 nats-create, nats-produce, nats-consume and nats-delete use one JetStream stream per partition.
@@ -32,6 +33,8 @@ var (
 	records     = flag.Int("records", 1_000_000, "produce, transact: records to write")
 	seconds     = flag.Float64("seconds", 0, "produce, transact: write for this long, ignoring -records")
 	rate        = flag.Float64("rate", 0, "produce: records per second, open loop (default: unlimited)")
+	clients     = flag.Int("clients", 1, "transact, share: number of concurrent clients")
+	batchBytes  = flag.Int("batch-bytes", 0, "produce, consume: limit per batch, and per partition in a fetch")
 	useDefaults = flag.Bool("defaults", false, "leave all of franz-go's settings at their defaults")
 	follow      = flag.Bool("follow", false, "consume: read new records until interrupted, then finish the topic")
 	committed   = flag.Bool("committed", false, "consume: use read_committed")
@@ -43,6 +46,7 @@ var commands = map[string]func(context.Context) result{
 	"produce":      produce,
 	"transact":     transact,
 	"consume":      consume,
+	"share":        share,
 	"delete":       deleteTopic,
 	"nats-create":  createStreams,
 	"nats-produce": publish,

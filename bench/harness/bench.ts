@@ -28,7 +28,11 @@ export interface Presentation {
   /** The chart's panels, from top to bottom. */
   readonly panels: readonly Panel[];
   /** A header, followed by the rows. */
-  readonly table: ReadonlyArray<readonly string[]>;
+  readonly table?: ReadonlyArray<readonly string[]>;
+  /** A paragraph of Markdown. */
+  readonly summary: string;
+  /** The main result for the README. It continues a sentence that names the machine. */
+  readonly headline?: string;
 }
 
 /** Services that the harness provides to a running benchmark. */

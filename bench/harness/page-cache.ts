@@ -8,11 +8,13 @@
  * Linux returns all free pages two seconds after a large release, even those freed a moment ago.
  * The scratch files are held until any reclaim triggered by earlier deletions has passed.
  */
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { type FileHandle, open, readdir, unlink } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { until } from '../../broker/testing/cluster-view.ts';
 
 const piece = Buffer.alloc(4 * 1024 * 1024, 1);
@@ -85,6 +87,11 @@ export class HeldMemory implements AsyncDisposable {
 /** Returns MemFree. Unlike `freemem()`, it does not count the page cache as free. */
 function unusedBytes(): number {
   return Number(/^MemFree:\s+(\d+) kB$/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) * 1024;
+}
+
+/** Writes all dirty pages to disk. Writeback in the background can halve the speed of a read. */
+export async function finishWriteback(): Promise<void> {
+  await promisify(execFile)('sync');
 }
 
 const stallMs = 10;

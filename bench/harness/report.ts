@@ -1,5 +1,6 @@
 /** Builds a benchmark's report and renders it as a text table. */
 import { type Bench, type BenchOutcome, type Goal, isGoalMet, type Parity } from './bench.ts';
+import { type Panel, renderChart } from './chart.ts';
 import type { MachineFacts } from './machine.ts';
 import { workerFlags } from './worker.ts';
 
@@ -69,6 +70,15 @@ function goalRow(goal: Goal, report: BenchReport): string[] {
   const target = 'atLeast' in goal.goal ? `>= ${goal.goal.atLeast}` : `<= ${goal.goal.atMost}`;
   if (figure === undefined) return [goal.key, '–', target, 'skipped', goal.meaning];
   return [goal.key, String(figure), target, isGoalMet(goal, figure) ? 'yes' : 'NO', goal.meaning];
+}
+
+/** Returns an SVG chart whose caption names the machine. */
+export function drawReport({ machine, valid }: BenchReport, panels: readonly Panel[]): string {
+  const { cores, memoryGB, cpu } = machine;
+  return renderChart(
+    panels,
+    `${valid ? '' : 'NOT VALID. '}One machine: ${cores} cores, ${memoryGB} GB, ${cpu}`,
+  );
 }
 
 export function markdownTable([header = [], ...rows]: ReadonlyArray<readonly string[]>): string {

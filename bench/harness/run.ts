@@ -1,11 +1,10 @@
 /** Parses the command line, runs one benchmark and prints its report. */
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Bench, BenchContext } from './bench.ts';
-import { renderChart } from './chart.ts';
 import { readMachineFacts } from './machine.ts';
-import { type BenchReport, makeReport, markdownTable, renderReport } from './report.ts';
+import { type BenchReport, drawReport, makeReport, renderReport } from './report.ts';
 
 const resultsPath = 'bench/results';
 
@@ -59,27 +58,9 @@ async function save(bench: Bench, report: BenchReport): Promise<string> {
   const path = join(resultsPath, `${bench.name}-${time}.json`);
   await mkdir(resultsPath, { recursive: true });
   await writeFile(path, `${JSON.stringify(report)}\n`);
-  await writeChart(bench, report, path);
+  if (bench.present !== undefined)
+    await writeFile(path.replace(/json$/, 'svg'), drawReport(report, bench.present(report).panels));
   return path;
-}
-
-async function writeChart(bench: Bench, report: BenchReport, reportPath: string): Promise<void> {
-  if (bench.present === undefined) return;
-  const { cores, memoryGB, cpu } = report.machine;
-  const caption = `${report.valid ? '' : 'NOT VALID. '}One machine: ${cores} cores, ${memoryGB} GB, ${cpu}`;
-  const path = `${reportPath.replace(/\.json$/, '')}.svg`;
-  await writeFile(path, renderChart(bench.present(report).panels, caption));
-}
-
-/** Draws a saved report's chart and prints its table. Returns the exit code of the saved run. */
-export async function renderSaved(bench: Bench, path: string): Promise<number> {
-  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport;
-  if (report.bench !== bench.name) throw new Error(`${path} is not a report of ${bench.name}`);
-  if (bench.present === undefined) throw new Error(`${bench.name} has no chart`);
-  await writeChart(bench, report, path);
-  process.stdout.write(`${markdownTable(bench.present(report).table)}\n`);
-  for (const reason of report.invalid) process.stderr.write(`not valid: ${reason}\n`);
-  return report.valid ? 0 : 1;
 }
 
 /** Creates a temporary root for all data directories of one run. */
@@ -106,7 +87,6 @@ interface BenchArguments {
   readonly isHelp: boolean;
   readonly scale: number;
   readonly rows: readonly string[] | undefined;
-  readonly renderPath: string | undefined;
   /** Parent of the data directories. Must be on a real disk. */
   readonly dataPath: string;
 }
@@ -123,7 +103,6 @@ export function parseBenchArguments(argv: readonly string[]): BenchArguments {
       data: { type: 'string', default: join(resultsPath, 'data') },
       scale: { type: 'string', default: '1' },
       rows: { type: 'string' },
-      render: { type: 'string' },
     },
   });
   if (positionals.length > 1)
@@ -138,7 +117,6 @@ export function parseBenchArguments(argv: readonly string[]): BenchArguments {
     isHelp: values.help,
     scale,
     rows: values.rows?.split(','),
-    renderPath: values.render,
     dataPath: values.data,
   };
 }

@@ -30,6 +30,8 @@ interface DriverOptions {
   readonly records?: number;
   readonly seconds?: number;
   readonly rate?: number;
+  readonly clients?: number;
+  readonly 'batch-bytes'?: number;
   readonly defaults?: boolean;
   readonly committed?: boolean;
   /** Makes `consume` follow the topic until this aborts. */
@@ -47,7 +49,7 @@ export interface DriverTopic {
 
 /** Runs a command on a topic. Rejects if the driver reports any error, or hangs. */
 export async function drive(
-  command: 'create' | 'produce' | 'transact' | 'consume' | 'delete',
+  command: 'create' | 'produce' | 'transact' | 'consume' | 'share' | 'delete',
   { protocol, ...topic }: DriverTopic,
   { followUntil, onTick, ...options }: DriverOptions = {},
 ): Promise<DriverResult> {

@@ -2,6 +2,7 @@
  * A three-node cluster with producer and consumer processes. Each round gets a new topic, whose
  * replicas are verified afterwards.
  */
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect, type TopicSpec } from '../../client/index.ts';
@@ -9,7 +10,7 @@ import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { BenchContext } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
-import { HeldMemory, waitForDeletion } from '../harness/page-cache.ts';
+import { finishWriteback, HeldMemory, waitForDeletion } from '../harness/page-cache.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import type { LoadRequest, LoadResponse, LoadTopic, ProduceRequest } from './requests.ts';
 import { checkTally, type Tally } from './values.ts';
@@ -130,7 +131,7 @@ export class LoadCluster implements AsyncDisposable {
     const load = { count, inFlight, form: 'batch', acks: 'all', isKeyed: false } as const;
     return measureWriteAndRead(this.cluster.nodes, topic.valueBytes, {
       write: () => this.#send({ ...topic, ...load, kind: 'produce' }),
-      read: () => this.consumer.call({ ...topic, kind: 'consume', group: topic.topic, count }),
+      read: () => this.consumer.call({ ...topic, kind: 'consume', group: randomUUID(), count }),
     });
   }
 
@@ -216,7 +217,10 @@ function transferFigures(
   };
 }
 
-/** Measures a write and then a read, for any system and client. Throws if their records differ. */
+/**
+ * Measures a write and then a read from the page cache, for any system and client. Throws if their
+ * records differ. In between, an unmeasured read warms up the read path while writeback finishes.
+ */
 export async function measureWriteAndRead(
   nodes: ReadonlyArray<{ readonly pid: number }>,
   valueBytes: number,
@@ -225,11 +229,13 @@ export async function measureWriteAndRead(
   const cpuAtStart = cpuSecondsOfAll(nodes);
   const written = await client.write();
   const cpuAfterWrite = cpuSecondsOfAll(nodes);
+  await Promise.all([finishWriteback(), client.read()]);
+  const cpuBeforeRead = cpuSecondsOfAll(nodes);
   const read = await client.read();
   checkTally(written.tally, read.tally);
   return {
     ...transferFigures(written, valueBytes, cpuAfterWrite - cpuAtStart, 'produce_'),
-    ...transferFigures(read, valueBytes, cpuSecondsOfAll(nodes) - cpuAfterWrite, 'consume_'),
+    ...transferFigures(read, valueBytes, cpuSecondsOfAll(nodes) - cpuBeforeRead, 'consume_'),
   };
 }
 

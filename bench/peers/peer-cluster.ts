@@ -17,6 +17,8 @@ const readyTimeoutMs = 240_000;
 export const jvmFlags = [
   '-Xms2G',
   '-Xmx2G',
+  // First use of a page is slow in a virtual machine, and must not fall into a round.
+  '-XX:+AlwaysPreTouch',
   '-XX:+UseG1GC',
   '-XX:MaxGCPauseMillis=20',
   '-XX:InitiatingHeapOccupancyPercent=35',
@@ -38,7 +40,15 @@ export const kafkaSettings = [
   'replica.fetch.backoff.ms=100',
   // A transaction that starts before the previous one's markers are written would wait 20 ms.
   'add.partitions.to.txn.retry.backoff.ms=1',
+  // Beyond this, the wait would move to the client, which first refreshes its metadata.
+  'add.partitions.to.txn.retry.backoff.max.ms=2000',
   'transaction.state.log.num.partitions=6',
+  'offsets.topic.num.partitions=6',
+  'share.coordinator.state.topic.num.partitions=6',
+  // Shortens the unmeasured wait for a share group's assignment.
+  'group.share.min.heartbeat.interval.ms=500',
+  'group.share.heartbeat.interval.ms=500',
+  'group.share.assignment.interval.ms=0',
   // Delete a round's files promptly, so that their writeback does not slow the next round.
   'log.initial.task.delay.ms=1000',
   'log.segment.delete.delay.ms=200',

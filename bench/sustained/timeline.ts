@@ -66,6 +66,7 @@ export class Timeline {
 
 export function presentTimeline({ figures, samples }: BenchOutcome): Presentation {
   const seconds = samples['second'] ?? [];
+  const show = (key: string): string => formatFigure(figures[key]);
   const line = (series: string, label: string, color = colors.blue) => ({
     label,
     color,
@@ -82,9 +83,10 @@ export function presentTimeline({ figures, samples }: BenchOutcome): Presentatio
       linePanel('Memory (MB)', seconds, [line('rss_MB', 'largest node')]),
       linePanel('Disk space (MB)', seconds, [line('disk_MB', 'largest node')]),
     ],
-    table: [
-      ['Figure', 'Value'],
-      ...Object.entries(figures).map(([key, value]) => [`\`${key}\``, formatFigure(value)]),
-    ],
+    summary: [
+      `At full load, with retention deleting and a consumer following, Highwater wrote ${show('first_minute_MB_per_s')} MB/s in the first minute`,
+      `and ${show('last_minute_MB_per_s')} MB/s in the last. No node exceeded ${show('peak_rss_MB')} MB of memory or ${show('peak_disk_MB')} MB of disk. At half that load, p99 write`,
+      `latency was ${show('produce_p99_ms')} ms, and ${show('produce_p99_with_catch_up_ms')} ms while another consumer read a backlog from disk at ${show('catch_up_MB_per_s')} MB/s.`,
+    ].join('\n'),
   };
 }

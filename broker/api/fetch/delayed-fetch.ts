@@ -7,11 +7,10 @@
  */
 
 import { copyTogether, retainedBytes } from '../../../proto/model/buffer-retention.ts';
-import { limits } from '../../../proto/model/limits.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import { type BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
@@ -29,6 +28,8 @@ export interface FetchLimits {
   readonly maxBytes: number;
   /** The largest message that the client accepts. Only a response with one batch may exceed it. */
   readonly maxResponseBytes: number;
+  /** Receives the disk reads behind the results, for a caller that can release them after sending. */
+  readonly onBorrowed?: (read: LogRead) => void;
 }
 
 /** For each requested partition, its reader or the failure that prevents reading it. */
@@ -37,6 +38,8 @@ type FetchEntry = PartitionReader | PartitionData;
 export const maxFetchWaitMs = 60_000;
 /** A fetch with nothing else to return waits this long for remote storage, even if it asked for less. */
 const downloadWaitMs = 500;
+/** The default limit per partition of Kafka's clients, so that one read can fill it. */
+export const maxReadBytes = 1024 * 1024;
 
 export class DelayedFetch {
   readonly #entries: readonly FetchEntry[];
@@ -44,6 +47,7 @@ export class DelayedFetch {
   readonly #context: RequestContext;
   readonly #account: BudgetAccount;
   readonly #scheduler: ReadScheduler;
+  readonly #onBorrowed: FetchLimits['onBorrowed'];
   readonly #waitMs: number;
   readonly #minBytes: number;
   readonly #softBytes: number;
@@ -75,6 +79,7 @@ export class DelayedFetch {
     this.#account = budget.open(context.connection);
     this.#scheduler = new ReadScheduler(budget, this.#account, () => this.#wake?.());
     for (const reader of this.#readers) this.#scheduler.add(reader);
+    this.#onBorrowed = request.onBorrowed;
     this.#waitMs = Math.min(request.maxWaitMs, maxFetchWaitMs);
     this.#hardBytes = request.maxResponseBytes - entries.length * partitionOverheadBytes;
     this.#softBytes = Math.min(request.maxBytes, Math.max(1, this.#hardBytes));
@@ -188,7 +193,7 @@ export class DelayedFetch {
     const hasReservations = this.#reservedBytes > 0;
     const hardBytes = this.#bytes === 0 ? Number.POSITIVE_INFINITY : this.#hardBytes - this.#bytes;
     const step = this.#scheduler.step(reader, {
-      softBytes: Math.min(freeBytes, partitionBytes, limits.targetRpcMessageBytes),
+      softBytes: Math.min(freeBytes, partitionBytes, maxReadBytes),
       hardBytes: hasReservations ? freeBytes : hardBytes,
     });
     switch (step.kind) {
@@ -233,7 +238,10 @@ export class DelayedFetch {
   #retain(read: LogRead, isFromDisk: boolean): readonly Buffer[] {
     const memory = retainedBytes(read.buffers);
     if (memory <= 2 * read.bytes) {
-      if (isFromDisk) this.#account.charge(memory);
+      if (isFromDisk) {
+        this.#account.charge(memory);
+        this.#onBorrowed?.(read);
+      }
       return read.buffers;
     }
     const copies = copyTogether(read.buffers);
@@ -287,7 +295,6 @@ function isLastReadOfPass(
   { caughtUp, batchBytes }: PartitionData,
   partitionBytes: number,
 ): boolean {
-  const maxReadBytes = limits.targetRpcMessageBytes;
   return (
     !caughtUp &&
     (partitionBytes <= maxReadBytes ||

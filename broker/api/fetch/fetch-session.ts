@@ -235,6 +235,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
           step.records,
         );
         if (reader.isDone) this.#stop(step.data);
+        // Filling the rest would split the next prefetched chunk, and read most of it again.
+        if (step.isFromDisk && step.data.batchBytes >= targetBytes / 4) break;
       } else if (step.kind === 'failed') {
         this.#notices.push(step.data);
         this.#stop(step.data);

@@ -20,7 +20,7 @@ import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
 import type { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
-import type { KafkaPeer } from './router.ts';
+import type { KafkaPeer, Releasable } from './router.ts';
 import { SaslSession } from './sasl-session.ts';
 
 interface ConnectionOptions extends DispatcherOptions, PortResources {
@@ -35,6 +35,8 @@ interface InFlightRequest {
   readonly frameBytes: number;
   readonly heldBytes: number;
   response: Uint8Array[] | undefined;
+  /** Pooled buffers that the response refers to. */
+  borrowed?: readonly Releasable[];
 }
 
 /** The approximate memory of a queued write, which dominates when responses are small. */
@@ -121,6 +123,11 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#state = 'disconnected';
     this.#responseMemory.close();
     this.#advance();
+  }
+
+  releaseAfterResponse(buffers: readonly Releasable[]): void {
+    const request = this.#inFlight.at(0);
+    if (request !== undefined) request.borrowed = buffers;
   }
 
   end(): void {
@@ -236,15 +243,16 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
       this.#inFlight.shift();
       this.#inFlightBytes -= first.frameBytes;
       this.#inFlightMemory.release(first.heldBytes);
-      this.#send(first.response);
+      this.#send(first.response, first.borrowed);
     }
     this.#advance();
   }
 
-  #send(response: Uint8Array[]): void {
+  #send(response: Uint8Array[], borrowed: readonly Releasable[] | undefined): void {
     if (response.length === 0 || this.#state === 'disconnected') return;
     const bytes = memoryOf(response);
     this.#socket.write(response, () => {
+      if (borrowed !== undefined) for (const buffer of borrowed) buffer.release();
       this.#progressAtMs = this.#options.clock.now();
       this.#responseMemory.release(bytes);
       this.#advance();

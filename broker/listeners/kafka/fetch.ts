@@ -24,7 +24,7 @@ import {
   toPartitionRef,
   toTopicRef,
 } from './partitions.ts';
-import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
+import type { KafkaContext, KafkaPeer, KafkaRouter, Releasable } from './router.ts';
 
 type Request = RequestOf<typeof fetchApi>;
 type Response = ResponseOf<typeof fetchApi>;
@@ -69,6 +69,7 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
   const maxBytes = Math.min(Math.max(1, request.maxBytes), maxFetchBytes);
   const first = firstInTurn(reads, lastServed.get(context.peer));
   const partitions = rotate(reads, first);
+  const borrowed: Releasable[] = [];
   const results = await fetchWithoutEmptyBatches(api.fetch, context, {
     partitions,
     // Only a client with a rack is ever sent to a follower. Any other has missed a leader change.
@@ -78,7 +79,9 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
     minBytes: request.minBytes,
     maxBytes,
     maxResponseBytes: Math.max(1, request.maxBytes) + reads.length * partitionOverheadBytes,
+    onBorrowed: (read) => borrowed.push(read),
   });
+  context.peer.releaseAfterResponse(borrowed);
   const served = partitions[results.findLastIndex(({ batchBytes }) => batchBytes > 0)];
   if (served !== undefined) lastServed.set(context.peer, served);
   const nextRead = resultReader(reads);

@@ -5,6 +5,10 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import type { RequestContext } from '../../api/request.ts';
 import type { SaslSession } from './sasl-session.ts';
 
+export interface Releasable {
+  release(): void;
+}
+
 /** A client's connection. To keep state per connection, use this object as a `WeakMap` key. */
 export interface KafkaPeer {
   /** The client's IP address. */
@@ -16,6 +20,11 @@ export interface KafkaPeer {
   /** Aborts when the connection closes. */
   readonly closed: AbortSignal;
   readonly sasl: SaslSession;
+  /**
+   * Releases pooled buffers once the socket has written the current request's response, and never
+   * if the connection closes first. Not for pipelined requests.
+   */
+  releaseAfterResponse(buffers: readonly Releasable[]): void;
   /** Starts no more requests, and closes the connection once those in flight have responded. */
   end(): void;
   /** Closes the connection, drops its unsent responses and logs `reason`. */

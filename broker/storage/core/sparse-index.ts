@@ -103,6 +103,21 @@ export class SparseIndex {
     return this.#lastWhere((at) => (this.#entries[at + 2] ?? -1) < timestamp);
   }
 
+  /**
+   * Adjusts the length of a read that starts at a batch, so that it does not end deep inside a large
+   * batch, whose bytes would be read twice. The read stops before that batch, or includes all of it
+   * if no entry lies in between.
+   */
+  alignRead(position: number, length: number): number {
+    const end = position + length;
+    if (position < this.indexedFrom || end >= this.#indexedTo) return length;
+    const count = this.#countWhere((at) => (this.#entries[at + 1] ?? 0) <= end);
+    const before = this.#entry(count - 1)?.position ?? end;
+    if (end - before < indexIntervalBytes) return length;
+    if (before > position) return before - position;
+    return Math.min(this.#entry(count)?.position ?? this.#indexedTo, this.#indexedTo) - position;
+  }
+
   /** Drops the entries at or above `position`. `largestTimestamp` may then be an overestimate. */
   truncate(position: number): void {
     let keep = this.#entries.length;
@@ -120,8 +135,12 @@ export class SparseIndex {
     };
   }
 
-  /** Binary search for the last entry that matches. The matching entries must form a prefix. */
   #lastWhere(matches: (at: number) => boolean): IndexEntry | undefined {
+    return this.#entry(this.#countWhere(matches) - 1);
+  }
+
+  /** Counts the entries that match, by binary search. They must form a prefix. */
+  #countWhere(matches: (at: number) => boolean): number {
     let low = 0;
     let high = this.#entries.length / fieldsPerEntry;
     while (low < high) {
@@ -129,8 +148,12 @@ export class SparseIndex {
       if (matches(middle * fieldsPerEntry)) low = middle + 1;
       else high = middle;
     }
-    if (low === 0) return undefined;
-    const at = (low - 1) * fieldsPerEntry;
+    return low;
+  }
+
+  #entry(index: number): IndexEntry | undefined {
+    const at = index * fieldsPerEntry;
+    if (at < 0 || at >= this.#entries.length) return undefined;
     return { offset: this.#entries[at] ?? 0, position: this.#entries[at + 1] ?? 0 };
   }
 }

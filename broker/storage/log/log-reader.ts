@@ -121,6 +121,7 @@ export class LogReader {
     let wanted = Math.min(request.maxBytes + slack, segment.bytes - start.position);
     let needed = Math.min(wanted, slack + batchHeaderBytes);
     if (wanted <= 0) return emptyRead(request.from);
+    let length = slack === 0 ? alignRead(segment, start, wanted) : wanted;
     const onEnd = (end: LogPosition): void => {
       if (invalidations !== this.#invalidations) return;
       this.#remember(segment, end);
@@ -134,7 +135,7 @@ export class LogReader {
       for (;;) {
         const { chunk, count } =
           prefetched ??
-          (await this.#readChunk(lease, start.position, { wanted, needed }).catch(
+          (await this.#readChunk(lease, start.position, { wanted: length, needed }).catch(
             (error: unknown) => {
               ignoreUnreadable(error);
               throw corruptionError(segment, start.position, unreadableReason);
@@ -159,6 +160,7 @@ export class LogReader {
           throw corruptionError(segment, selection.needed, 'incomplete batch');
         needed = selection.needed;
         wanted = Math.min(left, Math.max(needed, wanted * 2));
+        length = wanted;
       }
     } finally {
       lease.release();
@@ -198,8 +200,9 @@ export class LogReader {
     segment: Segment,
     { end, wanted }: { readonly end: LogPosition; readonly wanted: number },
   ): void {
-    const next = Math.min(wanted, segment.bytes - end.position);
-    if (next < minReadAheadBytes) return;
+    const available = Math.min(wanted, segment.bytes - end.position);
+    if (available < minReadAheadBytes) return;
+    const next = alignRead(segment, end, available);
     this.#readAhead.begin(end, next, () => {
       const sharedLease = lease.share();
       const chunk = { wanted: next, needed: next };
@@ -228,6 +231,11 @@ export class LogReader {
       return;
     }
   }
+}
+
+/** Uses the index only if it is in memory, because loading it can cost more than it saves. */
+function alignRead(segment: Segment, { position }: LogPosition, length: number): number {
+  return Math.min(segment.index?.alignRead(position, length) ?? length, segment.bytes - position);
 }
 
 export function emptyRead(from: Offset): LogRead {

@@ -7,7 +7,22 @@ describe('presentComparison', () => {
   const { table, panels } = presentComparison({ figures, samples: {}, parity: {} });
 
   test('omits unmeasured rows and marks unmeasured systems', () => {
-    expect(table.slice(1)).toEqual([['Read (MB/s)', '300', '–', '600', '–']]);
+    expect(table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '600', '–']]);
+  });
+
+  test('lists higher rates and lower costs as wins for Kafka', () => {
+    const costs = {
+      kafka_kill_gap_ms: 9,
+      same_client_kill_gap_ms: 1,
+      kafka_latency_p99_ms: 1,
+      same_client_latency_p99_ms: 9,
+    };
+    const { summary } = presentComparison({
+      figures: { ...figures, ...costs },
+      samples: {},
+      parity: {},
+    });
+    expect(summary).toContain(': *Read*; *Write latency at half load, p99*.');
   });
 
   test('draws bars in proportion to their values', () => {

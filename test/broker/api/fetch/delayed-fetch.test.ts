@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { maxReadBytes } from '../../../../broker/api/fetch/delayed-fetch.ts';
 import {
   type FetchResponse,
   fetchService,
@@ -21,7 +22,7 @@ import {
   topicsWithData,
 } from './fetch-fixture.ts';
 
-const { maxClientMessageBytes: messageMax, targetRpcMessageBytes: readMax } = limits;
+const { maxClientMessageBytes: messageMax } = limits;
 const sizes = [1, 1, 1_000, 1_000, 30_000, 100_000, 600_000, messageMax - 500];
 const bounds = [0, 1, 200, 2_500, 100_000, 2 ** 20, 2 ** 22];
 const sum = (all: readonly number[]): number => all.reduce((value, other) => value + other, 0);
@@ -107,7 +108,8 @@ async function checkRandomFetch(random: SeededRandom, logs: Log[], node: Node): 
       position += length;
     }
     const left = isOver ? undefined : log.lengths[next];
-    isFull ||= left !== undefined && sum(lengths) + Math.max(left, readMax) > messageMax - 2_000;
+    isFull ||=
+      left !== undefined && sum(lengths) + Math.max(left, maxReadBytes) > messageMax - 2_000;
   }
   expect(bytes.length).toBe(position);
   if (lengths.length > 1) expect(encodedSize(reply)).toBeLessThanOrEqual(messageMax);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { maxReadBytes } from '../../../../broker/api/fetch/delayed-fetch.ts';
 import {
   type FetchResponse,
   fetchService,
@@ -58,7 +59,7 @@ describe('fetch size limits', () => {
     const response = channel.unary(
       fetchService.fetch,
       {
-        ...{ maxWaitMs: 0, minBytes: 1e6, maxBytes: 3 * limits.targetRpcMessageBytes },
+        ...{ maxWaitMs: 0, minBytes: 1e6, maxBytes: 3 * maxReadBytes },
         ...{ level: 'leader', partitions: reads },
       },
       { deadlineMs: 60_000 },
@@ -240,8 +241,8 @@ describe('fetch size limits', () => {
   });
 
   it.each([
-    [100_000, 15, 12],
-    [1_000_000, 2, 2],
+    [200_000, 15, 12],
+    [2_000_000, 2, 2],
   ])(
     'a fetch fills a partition limit larger than one log read with batches of %i bytes',
     async (bytes, batches, next) => {
@@ -249,7 +250,9 @@ describe('fetch size limits', () => {
       for (let at = 0; at < batches; at++) await leader.produce(1, bytes);
       await leader.commit();
       const { channel, settle } = await serveFetch([leader]);
-      const partitions = [{ ...read, topicId: topicIdAt(0), offset: offset(1), maxBytes: 2 ** 20 }];
+      const partitions = [
+        { ...read, topicId: topicIdAt(0), offset: offset(1), maxBytes: 2 * maxReadBytes },
+      ];
       const response = channel.unary(
         fetchService.fetch,
         { maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 22, level: 'leader', partitions },

@@ -260,6 +260,21 @@ describe('LogReader read-ahead', () => {
     ).toBe(true);
   });
 
+  it.each([0.75, 2.75])(
+    'reads each byte once when the limit is %d large batches',
+    async (limit) => {
+      const world = await uncachedLog(12);
+      let readBytes = 0;
+      world.disk.faults.add(({ kind, bytes }) => {
+        if (kind === 'read') readBytes += bytes;
+        return false;
+      }, failWith('EIO'));
+      for (let from = 0; from < 12; )
+        from = (await readAndSettle(world, from, limit * largePayload)).endOffset;
+      expect(readBytes).toBe(12 * batchAt(0).length);
+    },
+  );
+
   it('repeats a failed prefetch when the chunk is requested', async () => {
     const world = await uncachedLog(12);
     (await readAndSettle(world, 0)).release();

@@ -1,0 +1,50 @@
+/**
+ * `npm run -s bench:publish -- <report.json>…`: writes the charts, tables and headline of saved
+ * reports into the documentation, between `<!-- name -->` and `<!-- /name -->`.
+ */
+import { readFile, writeFile } from 'node:fs/promises';
+import { compareBench } from './compare/bench.ts';
+import { type BenchReport, drawReport, markdownTable } from './harness/report.ts';
+import { sustainedBench } from './sustained/bench.ts';
+
+const page = 'docs/performance.md';
+
+async function publish(path: string): Promise<void> {
+  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport;
+  const name = report.bench;
+  const presentation = [compareBench, sustainedBench]
+    .find((bench) => bench.name === name)
+    ?.present?.(report);
+  if (presentation === undefined)
+    throw new Error(`${path} is not a report of compare or sustained`);
+  if (!report.valid) throw new Error(`${path} is not valid: ${report.invalid.join('; ')}`);
+  if ('skipped' in report.parity) throw new Error(`${path} is incomplete; run without --rows`);
+  const { panels, table, summary, headline } = presentation;
+  await writeFile(`docs/images/${name}.svg`, drawReport(report, panels));
+  await replaceSection(page, name, table ? `${markdownTable(table)}\n\n${summary}` : summary);
+  if (headline === undefined) return;
+  const { cores, cpu, memoryGB, node, checksums, fdatasyncMs } = report.machine;
+  for (const file of ['README.md', page])
+    await replaceSection(
+      file,
+      'headline',
+      `With three nodes and the client sharing ${cores} cores, ${headline}`,
+    );
+  await replaceSection(
+    page,
+    'machine',
+    `The machine has ${cores} cores (${cpu}) and ${memoryGB} GB of memory, and a flush takes ${fdatasyncMs} ms.\nHighwater ran on Node ${node}, with checksums by \`${checksums}\`.`,
+  );
+}
+
+async function replaceSection(file: string, name: string, content: string): Promise<void> {
+  const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`];
+  const text = await readFile(file, 'utf8');
+  const [start, end] = [text.indexOf(open), text.indexOf(close)];
+  if (start < 0 || end < start) throw new Error(`${file} must contain ${open} and then ${close}`);
+  await writeFile(file, `${text.slice(0, start)}${open}\n${content}\n${text.slice(end)}`);
+}
+
+const paths = process.argv.slice(2);
+if (paths.length === 0) throw new Error('usage: npm run -s bench:publish -- <report.json>...');
+for (const path of paths) await publish(path);
