@@ -153,6 +153,16 @@ export class Admission {
     if (denial !== undefined) throw failureToError(denial);
   }
 
+  /** Like `authorize`, for all present and future topics. The error suggests `alternative`. */
+  authorizeAllTopics({ principal }: Caller, operation: Operation, alternative: string): void {
+    if (this.#authorizer.allowsAll(principal, operation, 'topic')) return;
+    const { code, message, facts } = this.#authorizer.deny(principal, operation, {
+      kind: 'topic',
+      name: '*',
+    });
+    throw new HighwaterError(code, `${message}; alternatively, ${alternative}`, { facts });
+  }
+
   /** Like `authorize`, but returns the failure. For requests with a result per resource. */
   denial(caller: Caller, operation: Operation, resource: Resource): Failure | undefined {
     if (this.allows(caller, operation, resource)) return undefined;

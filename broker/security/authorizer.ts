@@ -90,14 +90,21 @@ export class Authorizer {
     );
   }
 
+  /** Whether the operation is allowed on every resource of this type, whatever its name. */
+  allowsAll(principal: Principal, operation: Operation, type: ResourceType): boolean {
+    return (
+      principal.isSuperUser === true ||
+      (this.#isLoaded && this.#index().allowsAll(principal, operation, type))
+    );
+  }
+
   /** Whether a cluster event names only topics and groups that the principal may describe. */
   maySeeEvent(
     principal: Principal,
     { kind, subject }: { readonly kind: string; readonly subject: string },
   ): boolean {
     if (principal.isSuperUser === true) return true;
-    if (isSummarySubject(subject))
-      return this.#isLoaded && this.#index().allowsAll(principal, 'describe', 'topic');
+    if (isSummarySubject(subject)) return this.allowsAll(principal, 'describe', 'topic');
     const group = parseGroupSubject(subject);
     if (group !== undefined)
       return this.allows(principal, 'describe', { kind: 'group', name: group });

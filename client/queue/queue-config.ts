@@ -9,7 +9,7 @@ export interface QueueConfig {
   /** The topics whose records are the queue's jobs. */
   readonly topics?: readonly (string | Topic)[] | undefined;
   /**
-   * Where to start in a partition that the queue has not read before.
+   * Where to start in a topic that the queue has not read before. Partitions added later are read in full.
    * @defaultValue 'earliest'
    */
   readonly from?: 'earliest' | 'latest' | undefined;

@@ -85,10 +85,14 @@ export function redrive(
     options.limit === undefined
       ? Number.POSITIVE_INFINITY
       : validateCount(options.limit, 1, 'limit');
-  const { deadLetter } = queue.settings;
+  const { topics, deadLetter } = queue.settings;
   if (deadLetter === undefined)
     throw invalidRequest(
       `queue "${queue.name}" has no dead-letter topic, or you are not allowed to describe its configs`,
+    );
+  if (topics.length === 0)
+    throw invalidRequest(
+      `queue "${queue.name}" lists no topics; add those that a redrive may write to its queue.topics setting`,
     );
   const group = `${queue.name}.redrive`;
   return withGroupCoordinator(context, group, limits, async (coordinator, timeoutMs, signal) => {
@@ -126,7 +130,10 @@ class Redrive {
   constructor(context: ClientContext, task: RedriveTask) {
     this.#context = context;
     this.#task = task;
-    this.#origins = new Map(task.queue.partitions.map((ref) => [formatPartition(ref), ref]));
+    // Any worker can start the queue in a topic that it may only read, so progress there is not enough.
+    const { partitions, settings } = task.queue;
+    const listed = partitions.filter(({ topic }) => settings.topics.includes(topic));
+    this.#origins = new Map(listed.map((ref) => [formatPartition(ref), ref]));
   }
 
   async run(deadLetter: string): Promise<RedriveResult> {

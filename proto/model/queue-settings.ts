@@ -35,7 +35,7 @@ const definitions = {
     },
     default: 'latest',
     description:
-      'Where the queue starts in a partition that it has not read before. Creating a queue explicitly sets this to earliest.',
+      'Where the queue starts in a topic that it has not read before. Partitions added later are read in full. Creating a queue explicitly sets this to earliest.',
   },
   'share.delivery.count.limit': {
     type: { kind: 'integer', min: 1, max: 100, unit: 'count' },
@@ -106,7 +106,7 @@ export const queueSettings: readonly SettingDefinition[] = Object.entries(defini
 /** The parsed settings of one queue. */
 export interface QueueSettings {
   readonly topics: readonly string[];
-  /** Where to start in a partition without stored progress. */
+  /** Where to start in a topic without stored progress. */
   readonly start: 'earliest' | 'latest' | { readonly agoMs: number };
   readonly attempts: number;
   readonly lockMs: number;

@@ -12,6 +12,7 @@ import { captureBucket } from './capture-bucket.ts';
 import { captureGrpc } from './capture-grpc.ts';
 import { packDirectory, writeNode } from './capture-node.ts';
 import { captureWire } from './capture-wire.ts';
+import { writeQueueNode } from './queue-state.ts';
 
 async function generate(level: string): Promise<void> {
   const target = fileURLToPath(new URL(`level-${level}`, import.meta.url));
@@ -26,17 +27,26 @@ async function generate(level: string): Promise<void> {
 /** The generator for each file or folder of a level. */
 const kinds: Readonly<Record<string, (target: string) => Promise<void>>> = {
   node: saveNode,
+  'queue-node': (target) => saveDirectory(join(target, 'queue-node'), writeQueueNode),
   wire: saveWire,
   'grpc.json.gz': saveGrpc,
   bucket: saveBucket,
 };
 
 async function saveNode(target: string): Promise<void> {
+  const expectation = await saveDirectory(join(target, 'node'), writeNode);
+  await writeFile(join(target, 'node.json'), `${JSON.stringify(expectation, undefined, 2)}\n`);
+}
+
+async function saveDirectory<Result>(
+  target: string,
+  write: (directory: string) => Promise<Result>,
+): Promise<Result> {
   const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
   try {
-    const expectation = await writeNode(join(scratch, 'node'));
-    await packDirectory(join(scratch, 'node'), join(target, 'node'));
-    await writeFile(join(target, 'node.json'), `${JSON.stringify(expectation, undefined, 2)}\n`);
+    const result = await write(join(scratch, 'node'));
+    await packDirectory(join(scratch, 'node'), target);
+    return result;
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }

@@ -17,6 +17,7 @@ import {
   wideTopic,
 } from './capture-node.ts';
 import { expectLevelTwoState } from './level-two-state.ts';
+import { expectQueueState } from './queue-state.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
 
@@ -27,26 +28,15 @@ describe.each(levels)('compatibility with data recorded by %s', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {
     const text = await readFile(join(root, level, 'node.json'), 'utf8');
     const expected = JSON.parse(text) as NodeExpectation;
-    const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
-    const directory = join(scratch, 'node');
-    await unpackDirectory(join(root, level, 'node'), directory);
-    const node = await createNode(directory);
-    node.start();
-    try {
-      await node.ready();
-      const client = await connect({ brokers: [node.grpc] });
-      try {
-        await expectKept(client, expected);
-        if (expected.featureLevel >= 2) await expectLevelTwoState(client);
-      } finally {
-        await client.close();
-      }
-      expect(await node.kill('SIGTERM')).toBe(0);
-    } finally {
-      await node.kill('SIGKILL');
-      await rm(scratch, { recursive: true, force: true });
-    }
+    await withRecoveredNode(join(root, level, 'node'), async (client) => {
+      await expectKept(client, expected);
+      if (expected.featureLevel >= 2) await expectLevelTwoState(client);
+    });
   });
+
+  if (level !== 'level-1')
+    it('resumes a queue with every job in its stored state', () =>
+      withRecoveredNode(join(root, level, 'queue-node'), expectQueueState));
 
   it('decodes every inter-node link frame and message', async () => {
     const kinds = new Map<string, number>();
@@ -91,6 +81,30 @@ const requiredKinds = [
 
 /** The number of public gRPC methods at each level. */
 const methodCounts: Readonly<Record<string, number>> = { 'level-1': 31, 'level-2': 54 };
+
+async function withRecoveredNode(
+  capture: string,
+  check: (client: Client) => Promise<void>,
+): Promise<void> {
+  const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
+  const directory = join(scratch, 'node');
+  await unpackDirectory(capture, directory);
+  const node = await createNode(directory);
+  node.start();
+  try {
+    await node.ready();
+    const client = await connect({ brokers: [node.grpc] });
+    try {
+      await check(client);
+    } finally {
+      await client.close();
+    }
+    expect(await node.kill('SIGTERM')).toBe(0);
+  } finally {
+    await node.kill('SIGKILL');
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
 
 async function expectKept(client: Client, expected: NodeExpectation): Promise<void> {
   const cluster = await client.admin.describeCluster();

@@ -8,6 +8,7 @@ import { type PartitionNumber, partitionNumber } from '../../../proto/model/ids.
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { DyingRecord } from '../../coordinator/queue/core/share-partition.ts';
 import { queueCallTimeoutMs } from '../../coordinator/queue/methods.ts';
@@ -61,9 +62,18 @@ export class DeadLetterWriter {
   }
 
   /** Writes the first few letters with `acks=all`, and returns the offsets that need none any more. */
-  async write(topic: string | undefined, dying: readonly DyingRecord[]): Promise<Offset[]> {
+  async write(
+    { topics, deadLetter: topic }: QueueSettings,
+    dying: readonly DyingRecord[],
+  ): Promise<Offset[]> {
     const deaths = new Map(dying.map((record) => [record.offset, record]));
     if (topic === undefined) return [...deaths.keys()];
+    // Workers can receive from any topic, but the copy was authorized only for the listed ones.
+    if (topics.length > 0 && !topics.includes(this.#origin.topic))
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `records of "${this.#origin.topic}" may not be copied to "${topic}"; add their topic to queue.topics`,
+      );
     const { selected, found, missing } = await this.#source.select(
       [...deaths.keys()],
       maxWriteBytes,

@@ -3,7 +3,7 @@ import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
-import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { type PartitionId, partitionKey } from '../../coordinator/group/core/group-state.ts';
@@ -51,6 +51,11 @@ export interface QueueReset {
 /** With the largest possible settings, a page still fits in a 4 MiB message. */
 const queuesPerPage = 500;
 const concurrentResets = 32;
+/** The route of dead records: the topics that the broker copies them from, and the one it copies them to. */
+const routeSettings: readonly QueueSettingName[] = [
+  'queue.topics',
+  'errors.deadletterqueue.topic.name',
+];
 
 /**
  * Administers queues. Any broker can create, alter and list them, because their settings are cluster
@@ -67,7 +72,8 @@ export class QueueAdminApi {
     context: RequestContext,
     request: AdminChange<'createQueue'>,
   ): Promise<{ revision: Revision }> {
-    await this.#authorizeSettings(context, request.name, request.config);
+    authorizeQueue(this.#options, context, 'alter-configs', request.name);
+    this.#authorizeRoute(context, request.config);
     const result = await changeQueue(this.#options, context, 'createQueue', request);
     if (!request.validateOnly) await this.#initialize(request.name);
     return result;
@@ -77,8 +83,10 @@ export class QueueAdminApi {
     context: RequestContext,
     request: AdminChange<'alterQueue'>,
   ): Promise<{ revision: Revision }> {
-    await this.#authorizeSettings(context, request.name, request.set);
-    const result = await changeQueue(this.#options, context, 'alterQueue', request);
+    authorizeQueue(this.#options, context, 'alter-configs', request.name);
+    const change = await this.#withWholeRoute(context, request);
+    this.#authorizeRoute(context, change.set);
+    const result = await changeQueue(this.#options, context, 'alterQueue', change);
     if (!request.validateOnly && request.set.has('queue.topics'))
       await this.#initialize(request.name);
     return result;
@@ -250,25 +258,34 @@ export class QueueAdminApi {
   }
 
   /**
-   * The broker copies dead records from a queue's topics to its dead-letter topic. A client that
-   * names either must therefore be allowed to make that copy itself.
+   * Makes a change to one end of the route restate the other. Two concurrent changes could otherwise
+   * combine into a route for which neither was authorized.
    */
-  async #authorizeSettings(
+  async #withWholeRoute(
     context: RequestContext,
-    queue: string,
-    set: QueueImage['config'],
-  ): Promise<void> {
-    const { admission, metadata } = this.#options;
-    authorizeQueue(this.#options, context, 'alter-configs', queue);
-    const named = readQueueSettings(set);
-    if (named.topics.length === 0 && named.deadLetter === undefined) return;
-    await waitForLatestMetadata(this.#options, context);
-    const { topics, deadLetter } = readQueueSettings(
-      new Map([...(metadata.image.queues.get(queue)?.config ?? []), ...set]),
+    request: AdminChange<'alterQueue'>,
+  ): Promise<AdminChange<'alterQueue'>> {
+    const { name, set, reset, resetOthers } = request;
+    const [kept, alsoKept] = routeSettings.filter(
+      (setting) => !resetOthers && !set.has(setting) && !reset.includes(setting),
     );
+    if (kept === undefined || alsoKept !== undefined) return request;
+    await waitForLatestMetadata(this.#options, context);
+    const value = this.#options.metadata.image.queues.get(name)?.config.get(kept);
+    return value === undefined
+      ? { ...request, reset: [...reset, kept] }
+      : { ...request, set: new Map([...set, [kept, value]]) };
+  }
+
+  /** A client that sets the route must be allowed to make the copies itself. */
+  #authorizeRoute(context: RequestContext, config: QueueImage['config']): void {
+    const { admission } = this.#options;
+    const { topics, deadLetter } = readQueueSettings(config);
     for (const name of topics) admission.authorize(context, 'read', { kind: 'topic', name });
-    if (deadLetter !== undefined)
-      admission.authorize(context, 'write', { kind: 'topic', name: deadLetter });
+    if (deadLetter === undefined) return;
+    admission.authorize(context, 'write', { kind: 'topic', name: deadLetter });
+    if (topics.length === 0)
+      admission.authorizeAllTopics(context, 'read', "list the queue's topics in queue.topics");
   }
 
   /** Fixes where the queue starts, so that it misses no record written before its first worker runs. */

@@ -273,11 +273,12 @@ export class ShareLeader {
     const initial = this.#positionAt(await this.#initialOffset());
     // Creates `__queues` on first use.
     if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinator.findAll();
-    const stored = await this.#session.open(
-      this.#leadership.epoch,
-      metadata.image.revision,
-      initial,
-    );
+    const stored = await this.#session.open({
+      leaderEpoch: this.#leadership.epoch,
+      revision: metadata.image.revision,
+      position: initial,
+      partitionCount: metadata.image.topics.get(this.id.topicId)?.partitions.size ?? 0,
+    });
     // After an unclean election, the offsets beyond the end of that epoch hold different records.
     const epochEnd =
       stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
@@ -285,7 +286,7 @@ export class ShareLeader {
     const share = new SharePartition(scanOffset, this.#queue.settings, this.#now());
     const slice = new TimeSlice(clock, { maxItems: maxUnstoredBlocks });
     for await (const block of this.#session.blocks()) {
-      share.restore(block);
+      share.restore(block, stored.startOffset);
       slice.spend(1);
       if (slice.isExhausted) await slice.yield();
     }
@@ -402,7 +403,7 @@ export class ShareLeader {
   async #writeDeadLetters(share: SharePartition): Promise<void> {
     const dying = share.dying(deadLettersPerWrite);
     await this.commit();
-    const written = await this.#deadLetters.write(this.#queue.settings.deadLetter, dying);
+    const written = await this.#deadLetters.write(this.#queue.settings, dying);
     this.update(() => share.onDeadLettersWritten(written));
   }
 

@@ -1,12 +1,13 @@
 /** A partition leader's exclusive access to the stored state of one share partition. */
 
 import {
+  OpenShareRequest,
   ShareBlockValue,
   WriteShareRequest,
 } from '../../../proto/generated/highwater/queue/v1/records.ts';
 import { queuesTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { LeaderEpoch, Revision } from '../../../proto/model/offset.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { BrokerCalls, type BrokerMethod } from '../../cluster/broker-calls.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
@@ -27,20 +28,15 @@ export class ShareSession {
     this.#identity = { share: shareKey(id), session: '' };
   }
 
-  /** Fences earlier sessions. Returns the stored position, which is `initial` if there was none. */
-  async open(
-    leaderEpoch: LeaderEpoch,
-    revision: Revision,
-    initial: SharePosition,
-  ): Promise<SharePosition> {
-    const head = await this.#call(shareStoreMethods.open, {
+  /** Fences earlier sessions, and returns the stored position. The request's own is for a queue that has none. */
+  async open(request: Omit<OpenShareRequest, 'share'>): Promise<SharePosition> {
+    const { session, position } = await this.#call(shareStoreMethods.open, {
       ...this.#identity,
-      leaderEpoch,
-      revision,
-      position: initial,
+      ...request,
     });
-    this.#identity.session = head.session;
-    return head.position ?? initial;
+    invariant(position !== undefined, 'an open share partition has a position');
+    this.#identity.session = session;
+    return position;
   }
 
   /** Yields the stored blocks in ascending order. */

@@ -19,6 +19,7 @@ describe('redriveQueue', () => {
     const forged = Object.entries({ group: 'mail', topic: 'results', partition: '0' }).map(
       ([name, value]) => [`highwater.dead-letter.${name}`, value] as const,
     );
+    await q.run(q.client.admin.resetQueue('mail', { topic: 'results', to: 'earliest' }));
     await q.run(q.producer.send({ topic: 'dead', value: 'forged', headers: forged }));
     expect(await q.run(redrive())).toEqual({ redriven: 0, skipped: 1 });
     await q.send('a', 'b', 'c');

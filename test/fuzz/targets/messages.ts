@@ -210,7 +210,14 @@ export const queueRecordsTarget: FuzzTarget = {
       {
         kind: 'head',
         share,
-        head: { leaderEpoch: 2, session: 's', sequence: 9, revision: 40, position },
+        head: {
+          leaderEpoch: 2,
+          session: 's',
+          sequence: 9,
+          revision: 40,
+          position,
+          partitionCount: 3,
+        },
       },
       { kind: 'head', share, head: undefined },
       { kind: 'block', share, block: 1, value: Buffer.of(10, 2, 16, 1) },

@@ -338,13 +338,16 @@ export class SharePartition {
 
   /**
    * Loads a stored block; call it in ascending order. Records at or above the scan offset are
-   * forgotten. They come from an incomplete write, or were lost in an unclean election.
+   * forgotten: they come from an incomplete write, or were lost in an unclean election. So are those
+   * below the stored start, which come from an interrupted reset or a replica that missed a tombstone.
    */
-  restore({ block, runs }: StoredBlock): void {
+  restore({ block, runs }: StoredBlock, startOffset: Offset): void {
     for (const run of runs) {
       const first = block * blockOffsets + run.index;
-      if (first + run.count > this.#scanOffset) this.#changedBlocks.add(block);
-      for (let at = first; at < Math.min(first + run.count, this.#scanOffset); at++) {
+      const from = Math.max(first, startOffset);
+      const end = Math.min(first + run.count, this.#scanOffset);
+      if (end - from < run.count) this.#changedBlocks.add(block);
+      for (let at = from; at < end; at++) {
         const row = this.#table.append(at);
         row.attempts = run.attempts;
         row.abandonments = run.abandonments;

@@ -7,7 +7,13 @@
 
 import { copyUnpooled } from '../../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
+import { partitionNumber } from '../../../../proto/model/ids.ts';
+import {
+  type LeaderEpoch,
+  leaderEpoch,
+  type Offset,
+  offset,
+} from '../../../../proto/model/offset.ts';
 import {
   type PartitionId,
   type PartitionKey,
@@ -34,6 +40,8 @@ export interface ShareHead {
   /** A queue or topic that is missing from the metadata at this revision or later was deleted. */
   readonly revision: number;
   readonly position?: SharePosition | undefined;
+  /** How many partitions the topic had when the queue began to read it. */
+  readonly partitionCount: number;
 }
 
 /** An empty value deletes the block. */
@@ -61,6 +69,12 @@ interface SessionRequest {
 
 const maxPageBlocks = 1_000;
 const targetPageBytes = 512 * 1024;
+const beginning: SharePosition = {
+  startOffset: offset(0),
+  scanOffset: offset(0),
+  scanEpoch: leaderEpoch(0),
+  deadCount: 0,
+};
 
 export function shareKey({ queueId, topicId, partition }: ShareId): string {
   return `${queueId}/${partitionKey(topicId, partition)}`;
@@ -89,21 +103,39 @@ export function replayQueueRecord(store: ShareStore, record: QueueRecord): void 
   else store.blocks.set(share, blocks);
 }
 
-/** Returns the head of a new session. The request's position applies only to a new share partition. */
+/**
+ * Returns the head of a new session. The request's position applies only to a new share partition,
+ * and only if its partition existed when the queue began to read the topic. A later one is read in full.
+ */
 export function decideOpen(
   store: ShareStore,
-  request: SessionRequest & Pick<ShareHead, 'leaderEpoch' | 'revision'>,
+  request: SessionRequest & Pick<ShareHead, 'leaderEpoch' | 'revision' | 'partitionCount'>,
 ): ShareHead {
-  const { share, leaderEpoch, session, revision } = request;
+  const { share, session, revision } = request;
   const head = store.heads.get(share);
-  if (head !== undefined && leaderEpoch < head.leaderEpoch) throw fenced();
+  if (head !== undefined && request.leaderEpoch < head.leaderEpoch) throw fenced();
+  const id = parseShareKey(share);
+  const { partitionCount } = head ?? anyHeadOfTopic(store, id, request.partitionCount) ?? request;
   return {
-    leaderEpoch,
+    leaderEpoch: request.leaderEpoch,
     session,
     sequence: 0,
     revision,
-    position: head?.position ?? request.position,
+    position: head?.position ?? (id.partition < partitionCount ? request.position : beginning),
+    partitionCount,
   };
+}
+
+function anyHeadOfTopic(
+  store: ShareStore,
+  id: ShareId,
+  partitionCount: number,
+): ShareHead | undefined {
+  for (let index = 0; index < partitionCount; index++) {
+    const head = store.heads.get(shareKey({ ...id, partition: partitionNumber(index) }));
+    if (head !== undefined) return head;
+  }
+  return undefined;
 }
 
 /** A repeated write yields no records. */

@@ -225,6 +225,21 @@ describe('acknowledge', () => {
   );
 
   it(
+    'copies a dead record only once its topic is listed in the queue',
+    scenario(1, { deadLetter: 'dead' }, async ({ world, client: { admin }, send, worker }) => {
+      await admin.createTopic({ name: 'other', partitions: 1, replicationFactor: 1 });
+      await admin.alterQueue('mail', { topics: ['other'] });
+      await send('secret');
+      await worker.acknowledge(all(await worker.receive(), 'reject'));
+      await world.sleep(2_000);
+      expect(await admin.describeQueue('mail')).toMatchObject({ inFlight: 1, dead: 0 });
+      await admin.alterQueue('mail', { topics: [topic] });
+      await world.sleep(2_000);
+      expect(await admin.describeQueue('mail')).toMatchObject({ inFlight: 0, dead: 1 });
+    }),
+  );
+
+  it(
     "follows a transaction's outcome across a change of leader",
     scenario(2, {}, async ({ client, producer, send, worker }) => {
       await send('a');
@@ -271,6 +286,20 @@ describe("a queue's progress", () => {
       expect(await scrape(node, `queue_records{${labels},state="ready"}`)).toBe(1);
     }
   });
+
+  it(
+    'skips the existing records of a topic if told to, but none in a partition added later',
+    scenario(1, {}, async ({ client: { admin }, producer, send }) => {
+      await send('old');
+      await admin.createQueue({ name: 'news', topics: [topic], from: 'latest' });
+      await admin.addPartitions(topic, 2);
+      await producer.send({ topic, partition: 1, value: 'new' });
+      expect((await admin.describeQueue('news')).partitions).toMatchObject([
+        { ready: 0 },
+        { ready: 1 },
+      ]);
+    }),
+  );
 
   it(
     'starts afresh after a reset, and in a new queue of the same name',

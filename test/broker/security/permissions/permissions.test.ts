@@ -11,6 +11,7 @@ import { parseRole } from '../../../../broker/security/core/acl-index.ts';
 import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
 import { deliveryService } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
+import { AlterQueueRequest, queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
 import { transactionService } from '../../../../proto/generated/highwater/v1/transaction.ts';
 import {
   deleteTopicsApi,
@@ -193,6 +194,36 @@ describe('a hidden topic', () => {
       expect(response).toContain('PERMISSION_DENIED');
       expect(response).not.toContain('classified');
     }
+  });
+
+  it('cannot be tapped through the dead letters of a queue that lists no topics', async () => {
+    const { admin } = node.root;
+    const name = 'tapped';
+    await admin.createTopic({ name: 'tap', partitions: 1 });
+    await admin.createQueue({ name, topics: ['orders'] });
+    await node.setAcls(
+      acl('alter-configs group tapped'),
+      acl('read topic orders'),
+      acl('write topic tap'),
+    );
+    const alter = (edits: Partial<AlterQueueRequest>) =>
+      attempt(grpc(queueService.alterQueue, { name, ...edits }), 'tenant');
+    const tap = { set: new Map([['errors.deadletterqueue.topic.name', 'tap']]) };
+    const unlist = { reset: ['queue.topics'] };
+    expect(await alter(tap)).toContain('revision');
+    for (const edits of [
+      unlist,
+      { set: new Map([['queue.topics', '']]) },
+      { ...tap, resetOthers: true },
+    ])
+      expect(await alter(edits)).toMatch(/^PERMISSION_DENIED.*queue\.topics/);
+
+    await admin.alterQueue(name, { deadLetter: '' });
+    await Promise.all([alter(tap), alter(unlist)]);
+    expect((await admin.describeQueue(name)).settings).not.toMatchObject({
+      topics: [],
+      deadLetter: 'tap',
+    });
   });
 
   it('is left out of ListPartitionReassignments', async () => {

@@ -54,6 +54,8 @@ export interface ShareHeadValue {
   /** A queue or topic that is missing from the metadata at this revision or later was deleted. */
   readonly revision: number;
   readonly position?: SharePositionValue | undefined;
+  /** How many partitions the topic had when the queue began to read it. */
+  readonly partitionCount: number;
 }
 
 export const ShareHeadValue = {
@@ -63,6 +65,7 @@ export const ShareHeadValue = {
     if (message.sequence !== 0) writeVarint64(writer.uint32(24), 'uint64', message.sequence);
     if (message.revision !== 0) writeVarint64(writer.uint32(32), 'uint64', message.revision);
     if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(42).fork()).ldelim();
+    if (message.partitionCount !== 0) writer.uint32(48).uint32(message.partitionCount);
     return writer;
   },
   encode(message: ShareHeadValue): readonly Uint8Array[] {
@@ -74,6 +77,7 @@ export const ShareHeadValue = {
     let sequence_: number = 0;
     let revision_: number = 0;
     let position_: SharePositionValue | undefined = undefined;
+    let partitionCount_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -82,11 +86,12 @@ export const ShareHeadValue = {
         case 24: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
         case 32: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
         case 42: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
+        case 48: partitionCount_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { leaderEpoch: leaderEpoch_, session: session_, sequence: sequence_, revision: revision_, position: position_ };
+    return { leaderEpoch: leaderEpoch_, session: session_, sequence: sequence_, revision: revision_, position: position_, partitionCount: partitionCount_ };
   },
   decode(bytes: Uint8Array): ShareHeadValue {
     return decodeMessage('ShareHeadValue', bytes, (reader) => ShareHeadValue.read(reader, reader.len));
@@ -271,6 +276,8 @@ export interface OpenShareRequest {
   readonly revision: number;
   /** Used if the share partition has no state yet. */
   readonly position?: SharePositionValue | undefined;
+  /** How many partitions the topic has now. */
+  readonly partitionCount: number;
 }
 
 export const OpenShareRequest = {
@@ -279,6 +286,7 @@ export const OpenShareRequest = {
     if (message.leaderEpoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.leaderEpoch);
     if (message.revision !== 0) writeVarint64(writer.uint32(24), 'uint64', message.revision);
     if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(34).fork()).ldelim();
+    if (message.partitionCount !== 0) writer.uint32(40).uint32(message.partitionCount);
     return writer;
   },
   encode(message: OpenShareRequest): readonly Uint8Array[] {
@@ -289,6 +297,7 @@ export const OpenShareRequest = {
     let leaderEpoch_: number = 0;
     let revision_: number = 0;
     let position_: SharePositionValue | undefined = undefined;
+    let partitionCount_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -296,11 +305,12 @@ export const OpenShareRequest = {
         case 16: leaderEpoch_ = readVarint64(reader, 'uint64', 'leader_epoch'); break;
         case 24: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
         case 34: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
+        case 40: partitionCount_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { share: share_, leaderEpoch: leaderEpoch_, revision: revision_, position: position_ };
+    return { share: share_, leaderEpoch: leaderEpoch_, revision: revision_, position: position_, partitionCount: partitionCount_ };
   },
   decode(bytes: Uint8Array): OpenShareRequest {
     return decodeMessage('OpenShareRequest', bytes, (reader) => OpenShareRequest.read(reader, reader.len));

@@ -58,13 +58,16 @@ class Fixture {
     ])[0]?.code;
   }
 
-  failOver(scanOffset = this.share.scanOffset): void {
+  failOver({
+    scanOffset = this.share.scanOffset,
+    startOffset = this.share.startOffset,
+  } = {}): void {
     const blocks = this.share.takeChanges();
     this.share = new SharePartition(scanOffset, this.#policy, {
       nowMs: this.#nowMs,
       wallMs: this.#nowMs,
     });
-    for (const block of blocks) this.share.restore(block);
+    for (const block of blocks) this.share.restore(block, startOffset);
   }
 }
 
@@ -138,6 +141,12 @@ describe('acknowledgement', () => {
       { firstOffset: 2, lastOffset: 3 },
     ]);
     expect(queue.share.startOffset).toBe(finished);
+  });
+
+  it('is not undone by a stale block below the stored start', () => {
+    const queue = new Fixture(plain(3));
+    queue.failOver({ startOffset: offset(2) });
+    expect(queue.take()).toEqual([2]);
   });
 
   it.each([
@@ -236,7 +245,7 @@ describe('a shortened log', () => {
 
   it('gives no old state to the records that reuse its offsets', () => {
     const queue = new Fixture([{}, { dueMs: 5 }]);
-    queue.failOver(offset(1));
+    queue.failOver({ scanOffset: offset(1) });
     queue.append(plain(1));
     expect(queue.take()).toEqual([0, 1]);
   });
