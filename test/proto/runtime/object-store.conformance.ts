@@ -6,6 +6,14 @@ export function objectStoreConformance(open: () => ObjectStore): void {
   const parts = (...texts: string[]) => texts.map((text) => Buffer.from(text));
   const text = (stored: StoredObject | undefined) => stored && Buffer.from(stored.bytes).toString();
 
+  it('tells an empty object from a missing one', async () => {
+    const store = open();
+    await store.put('empty/a', []);
+    expect((await store.get('empty/a'))?.bytes).toHaveLength(0);
+    await store.remove('empty/a');
+    expect(await store.get('empty/a')).toBeUndefined();
+  });
+
   it('reads whole objects and ranges, and nothing after a removal', async () => {
     const store = open();
     const version = await store.put('read/a', parts('01234', '56789'));
