@@ -7,7 +7,7 @@ import { hideTransactions } from '../api/fetch/transaction-filter.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
 import type { LogKey } from '../storage/log-key.ts';
 import { PartitionBucket } from '../tiering/partition-bucket.ts';
-import { ClusterBackup } from './cluster-backup.ts';
+import type { ClusterBackup } from './cluster-backup.ts';
 
 export interface ArchivedLog {
   readonly startOffset: Offset;

@@ -16,7 +16,7 @@ import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
-import { ClusterBackup } from './cluster-backup.ts';
+import type { ClusterBackup } from './cluster-backup.ts';
 import { planTopics, portableRecords } from './core/metadata-copy.ts';
 import { LogCopier } from './log-copier.ts';
 

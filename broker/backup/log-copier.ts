@@ -13,7 +13,7 @@ import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { hideTransactions } from '../api/fetch/transaction-filter.ts';
 import type { Partition } from '../replication/partition.ts';
-import { StoredLog } from './cluster-backup.ts';
+import type { StoredLog } from './cluster-backup.ts';
 
 const partBytes = 8 * 1024 * 1024;
 const readBytes = 1024 * 1024;

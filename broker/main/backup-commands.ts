@@ -298,7 +298,10 @@ function* warnings(
   { name, action, source, config, rewound, replicationFactor }: TopicPlan,
   nowMs: number,
 ): Iterable<string> {
-  if (action === 'skip') return yield `topic "${name}" already exists, and is left as it is`;
+  if (action === 'skip') {
+    yield `topic "${name}" already exists, and is left as it is`;
+    return;
+  }
   if (rewound > 0)
     yield `rewinding ${plural(rewound, 'group offset')} in "${name}" to the end of the restored records`;
   if (replicationFactor < source.replicationFactor)

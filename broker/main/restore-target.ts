@@ -7,7 +7,7 @@ import { GroupCoordinatorClient } from '../../client/consumer/group-coordinator-
 import { withoutEpochs } from '../../client/consumer/offset-committer.ts';
 import { addressOf, leaderOf } from '../../client/metadata/cluster-view.ts';
 import { resolveStartInRange } from '../../client/reader/offset-resolver.ts';
-import { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
+import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';

@@ -2,7 +2,7 @@
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { ShareLeader } from '../api/queue/share-leader.ts';
+import type { ShareLeader } from '../api/queue/share-leader.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';

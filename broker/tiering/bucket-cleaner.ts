@@ -8,7 +8,7 @@ import type { LogKey } from '../storage/log-key.ts';
 import { markDeleted } from './core/manifest.ts';
 import { isTopicDeleted } from './core/tiering-policy.ts';
 import { listManifests } from './partition-bucket.ts';
-import { TieringContext } from './tiering-context.ts';
+import type { TieringContext } from './tiering-context.ts';
 
 /** A former leader's upload can land at any time, so even a quiet partition is listed this often. */
 const gracePeriodsPerListing = 12;

@@ -11,7 +11,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 export interface Download<Value> {
   readonly key: string;
   readonly bytes: number;
-  load(): Promise<Value>;
+  readonly load: () => Promise<Value>;
 }
 
 interface Entry<Value> {

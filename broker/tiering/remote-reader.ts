@@ -18,8 +18,8 @@ import type { LogKey } from '../storage/log-key.ts';
 import { type BlockBatches, selectBatches } from './bucket-format.ts';
 import { extentAt } from './core/manifest.ts';
 import { type Download, whenDownloaded } from './download-cache.ts';
-import { PartitionBucket } from './partition-bucket.ts';
-import { TieringContext } from './tiering-context.ts';
+import type { PartitionBucket } from './partition-bucket.ts';
+import type { TieringContext } from './tiering-context.ts';
 
 interface LocatedBlock {
   readonly object: Extent;

@@ -8,7 +8,7 @@ import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
-import { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type {
   ReadRange,
   RemoteTier,
@@ -20,7 +20,7 @@ import { manifestBytes } from './core/manifest.ts';
 import { deletableEnd, hasGap } from './core/tiering-policy.ts';
 import { whenDownloaded } from './download-cache.ts';
 import { RemoteReader } from './remote-reader.ts';
-import { TieringContext } from './tiering-context.ts';
+import type { TieringContext } from './tiering-context.ts';
 import { gapError, Uploader } from './uploader.ts';
 
 /** How long a follower may go on serving records that the leader has deleted from the bucket. */

@@ -7,7 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
-import { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { RemoteTiers } from '../replication/replica-manager.ts';
 import { cleanDeletedTopics } from './bucket-cleaner.ts';
 import { writeMarker } from './bucket-marker.ts';

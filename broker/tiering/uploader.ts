@@ -14,7 +14,7 @@ import { Backoff } from '../../proto/runtime/backoff.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import { continuesUploaded } from '../replication/core/uploaded-log.ts';
-import { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { UploadStatus } from '../replication/remote-tier.ts';
 import type { ProducerSnapshot } from '../storage/core/producer-state.ts';
 import { OrphanCleaner } from './bucket-cleaner.ts';
@@ -28,8 +28,9 @@ import {
 } from './core/manifest.ts';
 import { expiredEnd, hasGap, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
 import { UploadBacklog } from './core/upload-backlog.ts';
-import { PartitionBucket, type StoredManifest } from './partition-bucket.ts';
-import { TieringContext } from './tiering-context.ts';
+import type { PartitionBucket } from './partition-bucket.ts';
+import { type StoredManifest } from './partition-bucket.ts';
+import type { TieringContext } from './tiering-context.ts';
 
 const readBytes = 1024 * 1024;
 

@@ -175,8 +175,8 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   }
 
   #start(): void {
-    if (this.#closing !== undefined)
-      throw this.#failure?.error ?? new HighwaterError('CLOSED', 'the worker is closed');
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#closing !== undefined) throw new HighwaterError('CLOSED', 'the worker is closed');
     if (this.#membership !== undefined)
       throw invalidRequest(
         'the worker is already running; call client.queue() again for another one',

@@ -4,6 +4,7 @@
  */
 
 import { groupSubject } from '../../proto/console/event-subjects.ts';
+import type { ReportDroppedRecordsRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import {
   type AllocateProducerIdsRequest,
   type AlterPartitionsRequest,
@@ -13,7 +14,6 @@ import {
   type ReadEventsRequest,
   type ReadEventsResponse,
   type RegisterBrokerRequest,
-  ReportDroppedRecordsRequest,
   type ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import {

@@ -124,13 +124,17 @@ async function readWithKafkajs(
   }).consumer({ groupId, maxWaitTimeInMs: 100 });
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
-  await new Promise<void>((resolve, reject) => {
-    consumer.on(consumer.events.CRASH, ({ payload }) => reject(payload.error));
-    const eachMessage: kafkajs.EachMessageHandler = async ({ partition, message }) => {
-      if (checker.add(partition, Number(message.offset), message.value)) resolve();
-    };
-    consumer.run({ autoCommit: false, eachMessage }).catch(reject);
-  }).finally(() => consumer.disconnect());
+  try {
+    await new Promise<void>((resolve, reject) => {
+      consumer.on(consumer.events.CRASH, ({ payload }) => reject(payload.error));
+      const eachMessage: kafkajs.EachMessageHandler = async ({ partition, message }) => {
+        if (checker.add(partition, Number(message.offset), message.value)) resolve();
+      };
+      consumer.run({ autoCommit: false, eachMessage }).catch(reject);
+    });
+  } finally {
+    await consumer.disconnect();
+  }
   return checker.next;
 }
 

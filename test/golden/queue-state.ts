@@ -4,6 +4,7 @@ import { expect } from 'vitest';
 import { type Client, connect, type Job } from '../../client/index.ts';
 import { stageAck } from '../../client/queue/job.ts';
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import { createNode } from './capture-node.ts';
 
 const name = 'golden-queue';
@@ -97,6 +98,10 @@ export async function expectQueueState(client: Client): Promise<void> {
 async function takeJobs(client: Client, count: number): Promise<Job[]> {
   const iterator = client.queue(name)[Symbol.asyncIterator]();
   const jobs: Job[] = [];
-  while (jobs.length < count) jobs.push((await iterator.next()).value);
+  while (jobs.length < count) {
+    const step = await iterator.next();
+    invariant(step.done !== true, 'the worker is open');
+    jobs.push(step.value);
+  }
   return jobs;
 }

@@ -26,7 +26,7 @@ import type {
   VoterLiveness,
 } from '../controller-gateway.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,

@@ -12,7 +12,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { HostedPartitions } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { findLeader } from './delete-records.ts';
 
 export interface RestoreRecordsRequest {

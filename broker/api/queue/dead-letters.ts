@@ -9,15 +9,16 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
-import { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { DyingRecord } from '../../coordinator/queue/core/share-partition.ts';
 import { queueCallTimeoutMs } from '../../coordinator/queue/methods.ts';
 import { noTopicId } from '../hosted-partitions.ts';
 import type { MetadataSource } from '../metadata-source.ts';
-import { PlainRecordsApi } from '../plain/plain-records-api.ts';
+import type { PlainRecordsApi } from '../plain/plain-records-api.ts';
 import type { PlainRecord } from '../produce/produce-request.ts';
 import { failureToError, type RequestContext } from '../request.ts';
-import { maxExaminedHeaders, RecordSource } from './record-source.ts';
+import type { RecordSource } from './record-source.ts';
+import { maxExaminedHeaders } from './record-source.ts';
 
 export interface DeadLetterWriterOptions {
   readonly metadata: MetadataSource;

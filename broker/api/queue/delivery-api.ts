@@ -14,7 +14,8 @@ import type { Acknowledger } from '../../coordinator/queue/core/share-partition.
 import { shareKey } from '../../coordinator/queue/core/share-store.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
-import { Admission, checkClientName } from '../admission.ts';
+import type { Admission } from '../admission.ts';
+import { checkClientName } from '../admission.ts';
 import type { ControllerGateway } from '../controller-gateway.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
 import type { MetadataSource } from '../metadata-source.ts';
@@ -35,7 +36,7 @@ import {
 } from './delayed-receive.ts';
 import { authorizeQueue, findQueue } from './queue-metadata.ts';
 import { ShareLeader } from './share-leader.ts';
-import { ShareLeaders } from './share-leaders.ts';
+import type { ShareLeaders } from './share-leaders.ts';
 
 export interface QueueWorker {
   readonly queue: string;
@@ -148,7 +149,7 @@ export class DeliveryApi {
   }
 
   /** Ends a worker's waiting receives, and releases everything that it holds on this broker. */
-  async releaseWorker(context: RequestContext, worker: QueueWorker): Promise<void> {
+  releaseWorker(context: RequestContext, worker: QueueWorker): void {
     const queue = this.#authorize(worker, context);
     for (const [receive, { queue: name, memberId }] of this.#receives)
       if (name === worker.queue && memberId === worker.memberId) receive.cancel();

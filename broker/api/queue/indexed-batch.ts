@@ -15,7 +15,7 @@ import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { RawRecords } from '../../storage/cleaner/batch-rewrite.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 
 /** Compression runs on the event loop, so larger slices go without. */
 const maxRecompressedBytes = 256 * 1024;

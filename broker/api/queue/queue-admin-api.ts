@@ -16,7 +16,8 @@ import { waitForLatestMetadata } from '../metadata-source.ts';
 import { createFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
 import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
 import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
-import { type QueuePartitionStats, QueueProgress } from './queue-progress.ts';
+import type { QueueProgress } from './queue-progress.ts';
+import { type QueuePartitionStats } from './queue-progress.ts';
 
 export interface QueueAdminApiOptions extends QueueMembershipApiOptions {
   readonly progress: QueueProgress;

@@ -6,7 +6,7 @@ import type { TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
 import {
   parseShareKey,
@@ -21,8 +21,9 @@ import {
 import type { MetadataSource } from '../metadata-source.ts';
 import { errorToFailure, type Failure, failureToError } from '../request.ts';
 import { requireQueue } from './queue-metadata.ts';
-import { ShareLeader, type ShareStats } from './share-leader.ts';
-import { ShareLeaders } from './share-leaders.ts';
+import type { ShareLeader } from './share-leader.ts';
+import { type ShareStats } from './share-leader.ts';
+import type { ShareLeaders } from './share-leaders.ts';
 
 export interface QueuePartitionStats extends PartitionId, ShareStats {
   /** Set if the leader did not respond. Only `startOffset` and `dead` are known then. */

@@ -13,14 +13,14 @@ import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
-import { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { ScannedRecord } from '../../coordinator/queue/core/share-partition.ts';
 import { queueCallTimeoutMs } from '../../coordinator/queue/methods.ts';
-import { FetchApi } from '../fetch/fetch-api.ts';
+import type { FetchApi } from '../fetch/fetch-api.ts';
 import type { PartitionRef } from '../hosted-partitions.ts';
-import { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { failureToError, type RequestContext } from '../request.ts';
 import { IndexedBatch } from './indexed-batch.ts';
 

@@ -12,10 +12,11 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
-import { type BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import { type BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick, TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type DroppedRecords,
   type Instant,
@@ -27,7 +28,7 @@ import type { QueueCoordinator } from '../../coordinator/queue/queue-coordinator
 import { ShareSession } from '../../coordinator/queue/share-session.ts';
 import type { Leadership, Partition } from '../../replication/partition.ts';
 import { forwardingBroker } from '../admission.ts';
-import { OffsetsApi } from '../fetch/offsets-api.ts';
+import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import type { HostedPartition, PartitionRef } from '../hosted-partitions.ts';
 import { failureToError, type RequestContext } from '../request.ts';
 import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letters.ts';

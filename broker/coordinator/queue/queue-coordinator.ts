@@ -1,10 +1,10 @@
 /** The queue coordinator: the coordinator runtime on `__queues`, keyed by queue ID. */
 
-import { OpenShareRequest } from '../../../proto/generated/highwater/queue/v1/records.ts';
+import type { OpenShareRequest } from '../../../proto/generated/highwater/queue/v1/records.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../proto/metadata/topic-name.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
-import { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type CoordinatorOptions,
   CoordinatorRuntime,

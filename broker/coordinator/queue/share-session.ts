@@ -1,14 +1,15 @@
 /** A partition leader's exclusive access to the stored state of one share partition. */
 
-import {
+import type {
   OpenShareRequest,
-  ShareBlockValue,
   WriteShareRequest,
 } from '../../../proto/generated/highwater/queue/v1/records.ts';
+import { ShareBlockValue } from '../../../proto/generated/highwater/queue/v1/records.ts';
 import { queuesTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { BrokerCalls, type BrokerMethod } from '../../cluster/broker-calls.ts';
+import type { BrokerCalls } from '../../cluster/broker-calls.ts';
+import { type BrokerMethod } from '../../cluster/broker-calls.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
 import { queueCallTimeoutMs, shareStoreMethods } from './methods.ts';

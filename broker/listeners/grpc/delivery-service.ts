@@ -4,7 +4,7 @@ import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { Acknowledgement } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import { MethodRouter } from './method-router.ts';
+import type { MethodRouter } from './method-router.ts';
 
 const defaultMaxRecords = 500;
 const defaultMaxBytes = 1024 * 1024;
@@ -32,9 +32,10 @@ export function registerDeliveryService(router: MethodRouter, { delivery }: Brok
     }));
     return delivery.acknowledge(context, { ...request, partitions });
   });
-  router.unary(wire.deliveryService.releaseWorker, (context, worker) =>
-    delivery.releaseWorker(context, worker).then(() => ({})),
-  );
+  router.unary(wire.deliveryService.releaseWorker, (context, worker) => {
+    delivery.releaseWorker(context, worker);
+    return Promise.resolve({});
+  });
 }
 
 function decodeAcknowledgement({ disposition, ...rest }: wire.Acknowledgement): Acknowledgement {

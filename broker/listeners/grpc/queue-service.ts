@@ -2,7 +2,7 @@
 import { queueService } from '../../../proto/generated/highwater/v1/queue.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
-import { MethodRouter } from './method-router.ts';
+import type { MethodRouter } from './method-router.ts';
 
 export function registerQueueService(
   router: MethodRouter,

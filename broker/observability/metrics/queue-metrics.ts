@@ -1,8 +1,9 @@
 /** Queue metrics. The leader of each partition exports them. */
 
-import { ShareLeader, type ShareStats } from '../../api/queue/share-leader.ts';
+import type { ShareLeader } from '../../api/queue/share-leader.ts';
+import { type ShareStats } from '../../api/queue/share-leader.ts';
 import type { NodeView } from '../node-view.ts';
-import { MetricsRegistry } from './registry.ts';
+import type { MetricsRegistry } from './registry.ts';
 
 type Sample = readonly [labels: Record<string, string>, value: number];
 

@@ -1,5 +1,11 @@
 /** Queues: their jobs by state, workers and settings, and redriving dead letters. */
-import type { JobCountsView, QueueRow, QueuesResponse, QueueView, RedriveView } from '../../../proto/console/messages.ts';
+import type {
+  JobCountsView,
+  QueueRow,
+  QueuesResponse,
+  QueueView,
+  RedriveView,
+} from '../../../proto/console/messages.ts';
 import { post, withQuery } from '../api.ts';
 import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
 import { Action, Field, Filter } from '../components/forms.tsx';
@@ -23,7 +29,14 @@ const queueColumns: readonly Column<QueueRow>[] = [
 ];
 
 const partitionColumns: readonly Column<QueueView['partitions'][number]>[] = [
-  { title: 'Partition', cell: ({ topic, partition }) => <a href={href('records', topic, String(partition))}>{topic}/{partition}</a> },
+  {
+    title: 'Partition',
+    cell: ({ topic, partition }) => (
+      <a href={href('records', topic, String(partition))}>
+        {topic}/{partition}
+      </a>
+    ),
+  },
   ...countColumns,
 ];
 
@@ -36,11 +49,19 @@ const workerColumns: readonly Column<QueueView['workers'][number]>[] = [
 
 const settingColumns: readonly Column<QueueView['settings']>[] = [
   { title: 'Attempts', cell: ({ attempts }) => attempts },
-  { title: 'Backoff', cell: ({ backoff: { minMs, maxMs } }) => (minMs === 0 ? 'none' : `${formatAge(minMs)} to ${formatAge(maxMs)}`) },
+  {
+    title: 'Backoff',
+    cell: ({ backoff: { minMs, maxMs } }) =>
+      minMs === 0 ? 'none' : `${formatAge(minMs)} to ${formatAge(maxMs)}`,
+  },
   { title: 'Lock', cell: ({ lockMs }) => formatAge(lockMs) },
   { title: 'Order', cell: ({ order }) => order },
   { title: 'Delays', cell: ({ delays }) => (delays ? 'on' : 'off') },
-  { title: 'Dead letters', cell: ({ deadLetter }) => (deadLetter ? <a href={href('records', deadLetter)}>{deadLetter}</a> : 'not kept') },
+  {
+    title: 'Dead letters',
+    cell: ({ deadLetter }) =>
+      deadLetter ? <a href={href('records', deadLetter)}>{deadLetter}</a> : 'not kept',
+  },
 ];
 
 export function QueuesPage() {
@@ -48,12 +69,28 @@ export function QueuesPage() {
   const resource = useResource<QueuesResponse>(withQuery('/api/queues', { filter }));
   return (
     <Page title="Queues">
-      <Panel title={resource.data ? plural(resource.data.count, 'queue') : 'Queues'} actions={<Filter label="Filter queues" />}>
+      <Panel
+        title={resource.data ? plural(resource.data.count, 'queue') : 'Queues'}
+        actions={<Filter label="Filter queues" />}
+      >
         <Loaded resource={resource}>
           {({ count, queues }) => (
             <>
-              <DataTable columns={queueColumns} rows={queues} rowKey={({ name }) => name} empty={filter === '' ? 'There are no queues. Try: highwater queue create mail --topic emails' : 'No queues match.'} />
-              {count > queues.length && <p class="pager muted">Showing the first {queues.length}. Use the filter to find others.</p>}
+              <DataTable
+                columns={queueColumns}
+                rows={queues}
+                rowKey={({ name }) => name}
+                empty={
+                  filter === ''
+                    ? 'There are no queues. Try: highwater queue create mail --topic emails'
+                    : 'No queues match.'
+                }
+              />
+              {count > queues.length && (
+                <p class="pager muted">
+                  Showing the first {queues.length}. Use the filter to find others.
+                </p>
+              )}
             </>
           )}
         </Loaded>
@@ -69,7 +106,13 @@ export function QueuePage({ name }: { readonly name: string }) {
     <Page
       title={name}
       parent={['Queues', '#/queues']}
-      status={data && <Pill tone={data.workers.length > 0 ? 'good' : 'warn'}>{plural(data.workers.length, 'worker')}</Pill>}
+      status={
+        data && (
+          <Pill tone={data.workers.length > 0 ? 'good' : 'warn'}>
+            {plural(data.workers.length, 'worker')}
+          </Pill>
+        )
+      }
       actions={data?.settings.deadLetter && <Redrive name={name} onDone={reload} />}
     >
       <Loaded resource={resource}>
@@ -77,13 +120,28 @@ export function QueuePage({ name }: { readonly name: string }) {
           <>
             <CountTiles {...queue} />
             <Panel title="Partitions">
-              <DataTable columns={partitionColumns} rows={queue.partitions} rowKey={({ topic, partition }) => `${topic}/${partition}`} empty="This queue has no topics." />
+              <DataTable
+                columns={partitionColumns}
+                rows={queue.partitions}
+                rowKey={({ topic, partition }) => `${topic}/${partition}`}
+                empty="This queue has no topics."
+              />
             </Panel>
             <Panel title="Workers">
-              <DataTable columns={workerColumns} rows={queue.workers} rowKey={({ member }) => member} empty="No worker is running." />
+              <DataTable
+                columns={workerColumns}
+                rows={queue.workers}
+                rowKey={({ member }) => member}
+                empty="No worker is running."
+              />
             </Panel>
             <Panel title="Settings">
-              <DataTable columns={settingColumns} rows={[queue.settings]} rowKey={() => 'settings'} empty="" />
+              <DataTable
+                columns={settingColumns}
+                rows={[queue.settings]}
+                rowKey={() => 'settings'}
+                empty=""
+              />
             </Panel>
           </>
         )}
@@ -97,7 +155,11 @@ function CountTiles({ ready, inFlight, delayed, dead, oldestAgeMs }: JobCountsVi
     <dl class="tiles">
       <Tile name="Ready" value={formatKnown(ready, formatCount)} note="waiting for a worker" />
       <Tile name="In flight" value={formatKnown(inFlight, formatCount)} note="held by a worker" />
-      <Tile name="Delayed" value={formatKnown(delayed, formatCount)} note="scheduled or backing off" />
+      <Tile
+        name="Delayed"
+        value={formatKnown(delayed, formatCount)}
+        note="scheduled or backing off"
+      />
       <Tile name="Dead" value={formatKnown(dead, formatCount)} note="in total, even if redriven" />
       <Tile name="Oldest" value={formatKnown(oldestAgeMs, formatAge)} note="unfinished job" />
     </dl>
@@ -110,12 +172,18 @@ function Redrive({ name, onDone }: { readonly name: string; readonly onDone: () 
       label="Redrive dead letters"
       confirm="Redrive"
       submit={async (values) => {
-        const { redriven } = await post<RedriveView>('/api/actions/redrive-queue', { ...values, name });
+        const { redriven } = await post<RedriveView>('/api/actions/redrive-queue', {
+          ...values,
+          name,
+        });
         onDone();
         return `Sent ${plural(redriven, 'dead letter')} back to ${name}.`;
       }}
     >
-      <p>Dead letters that have not been redriven are appended to their original partitions as new jobs. Other readers of those topics see them too.</p>
+      <p>
+        Dead letters that have not been redriven are appended to their original partitions as new
+        jobs. Other readers of those topics see them too.
+      </p>
       <Field label="At most" hint="For more than 10,000, use highwater queue redrive.">
         <input name="limit" type="number" min="1" max="10000" defaultValue="1000" required />
       </Field>

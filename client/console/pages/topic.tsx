@@ -52,7 +52,9 @@ export function TopicPage({
       <dl class="tiles">
         <Tile name="Records" value={formatKnown(summary.records, formatCount)} />
         <Tile name="Size on disk" value={formatKnown(summary.sizeBytes, formatBytes)} />
-{summary.remoteBytes !== undefined && <Tile name="Size in bucket" value={formatBytes(summary.remoteBytes)} />}
+        {summary.remoteBytes !== undefined && (
+          <Tile name="Size in bucket" value={formatBytes(summary.remoteBytes)} />
+        )}
         <Tile name="Partitions" value={formatCount(summary.partitions)} />
         <Tile name="Replicas" value={summary.replicas} />
         <Tile name="Written" value={formatKnown(summary.bytesIn, formatByteRate)} />

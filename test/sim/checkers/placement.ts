@@ -5,7 +5,7 @@
 
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { SimCluster } from '../cluster/sim-cluster.ts';
+import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { machineOf } from '../cluster/variants/machines.ts';
 import { type Checker, Violation } from '../world.ts';
 

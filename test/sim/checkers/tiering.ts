@@ -12,9 +12,9 @@ import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
-import { SimCluster } from '../cluster/sim-cluster.ts';
+import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { type Checker, Violation } from '../world.ts';
-import { CommittedRecordsChecker } from './durability.ts';
+import type { CommittedRecordsChecker } from './durability.ts';
 
 interface Listing {
   readonly manifest: Manifest;

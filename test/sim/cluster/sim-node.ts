@@ -11,7 +11,7 @@ import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
-import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
+import type { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';

@@ -163,7 +163,7 @@ describe('reads of a tiered topic', () => {
     expect(await read({ readFrom: 3 })).toEqual(['plain']);
     expect(await read({ readFrom: 3, isolation: 'uncommitted' })).toEqual(['aborted', 'plain']);
     expect(await kafkaFetch(scenario, { t: 0 })).toMatchObject([
-      { errorCode: 0, logStartOffset: 0, text: expect.not.stringContaining('aborted') },
+      { errorCode: 0, logStartOffset: 0, text: expect.not.stringContaining('aborted') as unknown },
     ]);
   });
 
@@ -191,7 +191,7 @@ describe('reads of a tiered topic', () => {
     cluster.bucket.behavior = () => ({ ...forbidden, respondsAfterMs: 600_000 });
     expect(await kafkaFetch(scenario, { t: 0, u: 0 })).toMatchObject([
       { errorCode: 0, text: '' },
-      { text: expect.stringContaining('local') },
+      { text: expect.stringContaining('local') as unknown },
     ]);
   });
 });

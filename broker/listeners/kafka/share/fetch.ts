@@ -20,7 +20,8 @@ import {
 } from '../../../coordinator/group/core/group-state.ts';
 import { fetchError, type KafkaError, kafkaError } from '../errors.ts';
 import { LeaderHints, lookupError, resultReader } from '../partitions.ts';
-import { type KafkaContext, KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
+import { type KafkaContext } from '../router.ts';
 import { type AcknowledgementBatch, decodeAcknowledgements } from './acknowledgements.ts';
 import { ShareSessions, sessionEpochs } from './sessions.ts';
 
@@ -190,9 +191,8 @@ class ShareExchange {
     }
   }
 
-  async #finish(): Promise<Response> {
-    if (this.#epoch === sessionEpochs.close)
-      await releaser(this.#api, this.#context, this.#worker)();
+  #finish(): Response {
+    if (this.#epoch === sessionEpochs.close) releaser(this.#api, this.#context, this.#worker)();
     const byTopic = groupBy([...this.#results.values()], ({ topicId }) => topicId);
     return {
       acquisitionLockTimeoutMs: this.#lockMs,
@@ -224,15 +224,21 @@ class ShareExchange {
 }
 
 /**
- * Returns a function that releases the worker's records. If that fails, their locks time out instead.
+ * Returns a function that releases the worker's records.
  * It is created here, so that a session does not retain its first request and response.
  */
 function releaser(
   { delivery }: BrokerApi,
   context: RequestContext,
   worker: QueueWorker,
-): () => Promise<void> {
-  return () => delivery.releaseWorker(context, worker).catch(() => undefined);
+): () => void {
+  return () => {
+    try {
+      delivery.releaseWorker(context, worker);
+    } catch {
+      // The records' locks time out instead.
+    }
+  };
 }
 
 /** Neither part needs validation: a malformed one is looked up and not found, like any other. */

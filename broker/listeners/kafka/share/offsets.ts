@@ -16,7 +16,7 @@ import type { PartitionProgress, StartOffset } from '../../../api/queue/queue-ad
 import type { RequestContext } from '../../../api/request.ts';
 import { runItems } from '../admin/items.ts';
 import { groupError } from '../errors.ts';
-import { KafkaRouter } from '../router.ts';
+import type { KafkaRouter } from '../router.ts';
 
 type GroupQuery = ElementOf<RequestOf<typeof describeShareGroupOffsetsApi>['groups']>;
 type GroupOffsets = ElementOf<ResponseOf<typeof describeShareGroupOffsetsApi>['groups']>;

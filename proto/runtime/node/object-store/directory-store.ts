@@ -184,7 +184,11 @@ async function readObject(
 
 async function syncFolder(path: string): Promise<void> {
   const folder = await open(path).catch(ignoreMissing);
-  await folder?.sync().finally(() => folder.close());
+  try {
+    await folder?.sync();
+  } finally {
+    await folder?.close();
+  }
 }
 
 function ignoreMissing(error: unknown): undefined {

@@ -202,7 +202,7 @@ describe('acknowledge', () => {
         from: 'earliest',
         follow: true,
       })) {
-        const facts = headers.map((header) => [
+        const facts = headers.map((header): [string, string] => [
           header.key.slice(deadLetterHeaderPrefix.length),
           String(header.value),
         ]);
@@ -275,10 +275,9 @@ describe("a queue's progress", () => {
         if (event.kind === 'queue-records-dropped') return event;
       return undefined;
     };
-    expect(await run(dropped())).toMatchObject({
-      subject: groupSubject('mail'),
-      reason: expect.stringContaining('up to 2'),
-    });
+    const reported = await run(dropped());
+    expect(reported?.subject).toBe(groupSubject('mail'));
+    expect(reported?.reason).toContain('up to 2');
     const scrape = createScraper(world);
     const labels = 'queue="mail",topic="jobs",partition="0"';
     for (const node of cluster.brokers) {

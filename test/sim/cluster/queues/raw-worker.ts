@@ -14,7 +14,7 @@ import type { Offset } from '../../../../proto/model/offset.ts';
 import { batchHeaders, crcMatches } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import type { RpcChannel, RpcConnector, UnaryMethod } from '../../../../proto/runtime/rpc.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 export interface RawJob {
   readonly offset: Offset;

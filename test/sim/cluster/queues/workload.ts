@@ -1,6 +1,6 @@
 /** A producer, unreliable workers and an operator, all on one partition of a queue. */
 
-import { ShareLeader } from '../../../../broker/api/queue/share-leader.ts';
+import type { ShareLeader } from '../../../../broker/api/queue/share-leader.ts';
 import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
@@ -10,12 +10,12 @@ import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
 import { waitUntil } from '../../../../proto/runtime/wait-until.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { type JobSpec, type ObservedDelivery, QueueHistory } from '../../checkers/queue-history.ts';
 import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';
-import { SimCluster } from '../sim-cluster.ts';
-import { SimNode } from '../sim-node.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { SimNode } from '../sim-node.ts';
 import { queueTopics } from '../variants/queues.ts';
 import { acknowledgementOf, type RawJob, RawWorker } from './raw-worker.ts';
 

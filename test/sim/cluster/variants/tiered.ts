@@ -9,11 +9,11 @@ import {
   type BucketRequest,
   promptResponse,
 } from '../../../support/runtime/memory-bucket.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import { CommittedRecordsChecker } from '../../checkers/durability.ts';
+import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { CommittedRecordsChecker } from '../../checkers/durability.ts';
 import { parseBucketKey, TieringChecker } from '../../checkers/tiering.ts';
 import { choose, Violation } from '../../world.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm, TopicPlan } from '../swarm.ts';
 
 const settleMs = 30_000;
