@@ -126,6 +126,11 @@ async function chooseBackup(
 function selectTopics({ topics }: MetadataCopy, wanted: string | undefined): TopicCopy[] {
   if (wanted !== undefined)
     return topics.filter(({ name, topicId }) => name === wanted || topicId === wanted).slice(0, 1);
+  return existingTopics(topics);
+}
+
+/** The topics that the cluster had when its metadata was copied, by name. */
+export function existingTopics(topics: readonly TopicCopy[]): TopicCopy[] {
   return topics
     .filter(({ deletedAtMs, isLost }) => deletedAtMs === undefined && !isLost)
     .sort((a, b) => (a.name < b.name ? -1 : 1));

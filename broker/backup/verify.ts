@@ -63,7 +63,7 @@ export async function verifyBucket(
   }
   if (report.backups.length === 0)
     report.problems.push(
-      `${store.url} has no copy of a cluster's metadata, so nothing can be restored from it`,
+      `${store.url} has no copy of a cluster's metadata, so nothing can be restored from it; check the URL, or wait backup-interval-ms for a new cluster's first copy`,
     );
   for await (const key of listManifests(store)) addTiered(key);
   for (const entry of found.values()) {

@@ -23,8 +23,8 @@ import { openObjectStore } from '../../proto/runtime/node/object-store/open.ts';
 import { type ObjectStore, ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import type { ArchivedLog } from '../backup/archived-log.ts';
 import { Restore, type TopicPlan } from '../backup/restore.ts';
-import { openRestoreSource, type RestoreSource } from '../backup/restore-source.ts';
-import { verifyBucket } from '../backup/verify.ts';
+import { existingTopics, openRestoreSource, type RestoreSource } from '../backup/restore-source.ts';
+import { type BucketReport, verifyBucket } from '../backup/verify.ts';
 import { ClientRestoreTarget } from './restore-target.ts';
 
 const fromOption: CommandOption = {
@@ -113,6 +113,11 @@ export const storageVerifyCommand: Command = {
         ['topic', 'partition', 'start', 'end', 'bytes', 'uploaded', 'topicId'],
         logs.map(({ log, ...partition }) => ({ ...partition, ...logColumns(log) })),
       );
+      for (const name of topicsWithoutRecords(backups))
+        printWarning(
+          context,
+          `the records of "${name}" are not backed up; set remote.storage.enable if you need them`,
+        );
       for (const problem of problems) output.result(`Problem: ${problem}`, { problem });
       output.print(
         `Checked ${plural(logs.length, 'partition')} and found ${plural(problems.length, 'problem')}.`,
@@ -120,6 +125,13 @@ export const storageVerifyCommand: Command = {
       return problems.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
     }),
 };
+
+function topicsWithoutRecords(backups: BucketReport['backups']): Set<string> {
+  const topics = backups.flatMap(({ metadata }) => existingTopics(metadata.topics));
+  return new Set(
+    topics.filter(({ config }) => !readTopicSettings(config).remoteStorage).map(({ name }) => name),
+  );
+}
 
 function runRestore(context: CommandContext): Promise<number> {
   const overrides = new Map(parseSettings(context, topicSettings));
@@ -250,7 +262,7 @@ function printBackup(
   output.value({
     cluster: clusterId,
     copied: new Date(metadata.copiedAtMs).toISOString(),
-    topics: metadata.topics.length,
+    topics: existingTopics(metadata.topics).length,
     users: count('userChanged'),
     acls: count('aclAdded'),
     quotas: count('quotaChanged'),
@@ -279,7 +291,7 @@ function printPlan(
     printMissing(context, missing);
   for (const plan of plans)
     for (const warning of warnings(plan, commandClock(context).wall()))
-      output.result(`Warning: ${warning}`, { warning });
+      printWarning(context, warning);
 }
 
 function planRows({ name, action, replicationFactor, source, offsets }: TopicPlan): Row[] {
@@ -311,6 +323,10 @@ function* warnings(
     nowMs - (objects[0]?.maxTimestamp ?? uploadedAtMs) > retentionMs;
   if (deletes && source.logs.some(hasExpired))
     yield `"${name}" has records older than its retention.ms, which will be deleted; keep them with --config retention.ms=-1`;
+}
+
+function printWarning({ output }: CommandContext, warning: string): void {
+  output.result(`Warning: ${warning}`, { warning });
 }
 
 function printMissing({ output }: CommandContext, missing: string): void {

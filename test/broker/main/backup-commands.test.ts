@@ -119,6 +119,12 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(dispose);
 
+it('storage verify warns of the topics whose records are not backed up', async () => {
+  const { code, output } = await runHighwater(`storage verify --quick --from file://${original}`);
+  expect(output.match(/Warning: the records of \S+/g)).toEqual(['Warning: the records of "local"']);
+  expect(code).toBe(0);
+});
+
 describe('cluster restore', { timeout: 60_000 }, () => {
   it.each([
     ['copy', ''],
