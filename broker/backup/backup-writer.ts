@@ -86,7 +86,7 @@ export class BackupWriter {
   /** Returns whether every copy succeeded. Never rejects. */
   async #run(kind: string, round: Round): Promise<boolean> {
     const image = this.#options.image();
-    if (!supportsFeature(image.featureLevel, 'tieredStorage')) return true;
+    if (!supportsFeature(image.featureLevel, 'tieredStorage')) return false;
     const failures: HighwaterError[] = [];
     for (const copy of round(image)) {
       try {
@@ -107,13 +107,24 @@ export class BackupWriter {
     return failures.length === 0;
   }
 
-  /** The active broker with the lowest ID writes. If two believe that they do, the revision decides. */
+  /**
+   * The active broker with the lowest ID writes. It may lack a working bucket, so the others step in
+   * when the copy is stale. Between two writers, the revision decides.
+   */
   *#metadataRound(image: MetadataImage): ReturnType<Round> {
-    const { nodeId, backup, clock } = this.#options;
-    const active = image.brokers.values().filter(({ state }) => state === 'active');
-    if (Math.min(...active.map((broker) => broker.nodeId)) !== nodeId) return;
-    yield () =>
-      backup.metadata.update(image.revision, async (previous) => {
+    const { nodeId, backup, clock, intervalMs } = this.#options;
+    const active = image.brokers
+      .values()
+      .filter(({ state }) => state === 'active')
+      .map((broker) => broker.nodeId);
+    if (!active.includes(nodeId)) return;
+    yield async () => {
+      if (
+        nodeId !== Math.min(...active) &&
+        (await backup.hasMetadataSince(clock.wall() - 2 * intervalMs))
+      )
+        return;
+      await backup.metadata.update(image.revision, async (previous) => {
         const copiedAtMs = Math.floor(clock.wall());
         const { topics, expired } = planTopics(image, previous, copiedAtMs);
         for (const { topicId } of expired) await backup.removeLogs(topicId);
@@ -124,6 +135,7 @@ export class BackupWriter {
           nextProducerId: image.nextProducerId,
         };
       });
+    };
   }
 
   *#offsetsRound(image: MetadataImage): ReturnType<Round> {

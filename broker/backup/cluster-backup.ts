@@ -43,6 +43,13 @@ export class ClusterBackup {
     );
   }
 
+  /** Whether the metadata was copied after `wallMs`. Does not download it. */
+  async hasMetadataSince(wallMs: number): Promise<boolean> {
+    for await (const { key, modifiedMs } of this.store.list(this.#folder))
+      if (key === `${this.#folder}metadata`) return modifiedMs > wallMs;
+    return false;
+  }
+
   offsets(shard: PartitionNumber): StoredCopy<OffsetsCopy> {
     return new StoredCopy(this.store, `${this.#folder}offsets/${shard}`, OffsetsCopy);
   }

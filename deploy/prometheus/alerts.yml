@@ -128,13 +128,20 @@ groups:
           severity: warning
         annotations:
           summary: "Records have waited ten minutes for their upload, so disks fill up and a restore would lose them. The leader's log says why."
+      - alert: HighwaterBackupIncomplete
+        expr: count(highwater_disk_free_bytes) - count(max without (kind) (highwater_backup_lag_seconds)) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Only some brokers have remote-storage, so the group offsets and partitions of the others are not backed up."
       - alert: HighwaterBackupLagging
         expr: max by (kind) (highwater_backup_lag_seconds) > 600
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs."
+          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs, and check that feature level 2 is finalized."
       - alert: HighwaterTransactionStalled
         expr: max(highwater_transaction_oldest_seconds) > 300
         for: 1m

@@ -17,13 +17,18 @@ export interface S3Location {
   /** Empty, or ends with a slash. */
   readonly prefix: string;
   readonly region: string | undefined;
-  /** The origin of an S3-compatible service. Undefined for AWS. */
+  /** The origin of an S3-compatible service. */
   readonly endpoint: string | undefined;
 }
 
 /** Whether `key` consists of plain names, which need no escaping and cannot leave their folder. */
 export function isObjectKey(key: string): boolean {
   return key.split('/').every((name) => /^[\w-][\w.-]*$/.test(name));
+}
+
+/** Whether `text` is an HTTP origin, without credentials or a path. */
+export function isEndpoint(text: string): boolean {
+  return /^https?:\/\/[\w.:[\]-]+\/?$/.test(text) && URL.canParse(text);
 }
 
 /** Throws INVALID_CONFIG. The message names `label` and never quotes the URL, which may hold a secret. */
@@ -61,10 +66,7 @@ function parseS3(url: URL): S3Location | string {
     return 'the only parameters are region and endpoint';
   if (region !== undefined && !/^[\w-]+$/.test(region))
     return 'expected a region such as eu-west-1';
-  if (
-    endpoint !== undefined &&
-    !(/^https?:\/\/[\w.:[\]-]+\/?$/.test(endpoint) && URL.canParse(endpoint))
-  )
+  if (endpoint !== undefined && !isEndpoint(endpoint))
     return 'expected an endpoint such as https://host:port';
   const prefix = path === '' ? '' : `${path}/`;
   return {

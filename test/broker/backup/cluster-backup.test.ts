@@ -10,6 +10,21 @@ const store = new DirectoryStore('file:///bucket', root);
 const copyOf = (shard: number) => new ClusterBackup(store, 'a').offsets(partitionNumber(shard));
 const contents = () => ({ copiedAtMs: 1, offsets: [] });
 
+describe('ClusterBackup', () => {
+  it('tells a current copy of the metadata from an absent or stale one', async () => {
+    const backup = new ClusterBackup(store, 'b');
+    expect(await backup.hasMetadataSince(0)).toBe(false);
+    await backup.metadata.update(1, () => ({
+      copiedAtMs: 1,
+      topics: [],
+      records: [],
+      nextProducerId: 0,
+    }));
+    expect(await backup.hasMetadataSince(0)).toBe(true);
+    expect(await backup.hasMetadataSince(Number.MAX_SAFE_INTEGER)).toBe(false);
+  });
+});
+
 describe('StoredCopy', () => {
   it('refuses a writer that is overtaken, and its later attempts', async () => {
     const copy = copyOf(0);

@@ -3,9 +3,12 @@
  * succeed or be rejected, but must never cause an INTERNAL error, crash a node or leave data that
  * recovery cannot read. A topic that no request names must keep its records and stay writable.
  */
+
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import type { Client } from '../../../client/client.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { restoreGuard } from '../../../proto/model/restore.ts';
 import type { RpcChannel, RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
@@ -19,6 +22,7 @@ import {
   groupNames,
   plausibleValues,
   randomProduceRequest,
+  restoringTopic,
   topicNames,
 } from './requests.ts';
 
@@ -49,6 +53,7 @@ export async function fuzzApi(seed: number): Promise<ApiFuzzReport> {
     const claims = await run(claim(client));
     const all = Array.from({ length: callers }, (_, at) => seededRandom(seed * callers + at));
     await run(Promise.all(all.map((random) => runCaller(cluster, claims, random, report))));
+    await run(client.admin.alterTopic(restoringTopic, { 'guard.lock': undefined }));
     await run(client.close());
     await world.time.advance(oneOf(seededRandom(seed), idleTimesMs));
     for (const node of cluster.nodes) node.losePower();
@@ -66,6 +71,11 @@ export async function fuzzApi(seed: number): Promise<ApiFuzzReport> {
 
 async function prepare(client: Client): Promise<void> {
   await client.admin.createTopic({ name: 'kept', partitions: 1 });
+  await client.admin.createTopic({
+    name: restoringTopic,
+    partitions: 1,
+    config: { 'guard.lock': restoreGuard(noTopicId) },
+  });
   for (const [at, name] of topicNames.entries()) {
     const policy = ['delete', 'compact', 'compact,delete'][at] ?? '';
     const config = { 'cleanup.policy': policy, 'segment.bytes': '4096', 'retention.ms': '60000' };

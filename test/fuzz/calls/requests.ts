@@ -5,7 +5,7 @@
 
 import type protobuf from 'protobufjs';
 import type { LockGuard, TransactionInfo } from '../../../client/index.ts';
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { leaderRateSetting } from '../../../proto/model/broker-settings.ts';
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import type { SettingDefinition, SettingType } from '../../../proto/model/setting.ts';
@@ -18,6 +18,7 @@ import { type FieldOverride, sampleMessage } from '../targets/sample-messages.ts
 
 /** The topics that fuzzed requests may modify or delete. Each has a queue of the same name. */
 export const topicNames = ['one', 'two', 'three'];
+export const restoringTopic = 'restoring';
 export const groupNames = ['red', 'green'];
 /**
  * Excludes `flush`, because without flushes a full power loss needs an operator to recover from, and
@@ -56,6 +57,7 @@ export function plausibleValues(
     assignor: () => null,
     claim_id: () => oneOf(random, members),
     ttl_ms: () => oneOf(random, [0, 1_000, 10_000]),
+    takeover: () => maybe(undefined),
     guard: () => maybe(undefined),
     transaction: () => maybe(undefined),
     transactional_id: () => claims.transaction.transactionalId,
@@ -74,7 +76,7 @@ export function plausibleValues(
       ),
     ),
   };
-  const byMessage = messageValues(claims, random);
+  const byMessage = messageValues(image, claims, random);
   return (field) => {
     // Thousands of partitions would be valid but slow.
     if (field.name === 'partitions' && isNumber(field) && !field.repeated)
@@ -97,6 +99,7 @@ export function plausibleValues(
 
 /** Values for fields whose name means something else in other messages. */
 function messageValues(
+  image: MetadataImage,
   { lock, transaction }: Claims,
   random: FuzzRandom,
 ): Readonly<Record<string, () => unknown>> {
@@ -120,6 +123,10 @@ function messageValues(
     'InitTransactionsRequest.timeout_ms': () => oneOf(random, [1_000, 10_000]),
     'LockGuard.name': () => lock.name,
     'LockGuard.token': () => String(lock.token),
+    'RestoreRecordsRequest.topic': () => restoringTopic,
+    'RestoreRecordsRequest.topic_id': () => topicNamed(image, restoringTopic)?.topicId,
+    'RestoreRecordsRequest.partition': () => 0,
+    'RestoreRecordsRequest.batches': () => oneOf(random, [null, randomBatch(random)]),
     'TransactionRef.producer_id': () => transaction.producerId,
     'TransactionRef.producer_epoch': () => transaction.producerEpoch,
   };

@@ -3,7 +3,8 @@ import http from 'node:http';
 import https from 'node:https';
 import aws4, { type Credentials } from 'aws4';
 import { totalLength } from '../../../model/buffer-retention.ts';
-import type { S3Location } from '../../../model/storage-url.ts';
+import { HighwaterError } from '../../../model/errors.ts';
+import { isEndpoint, type S3Location } from '../../../model/storage-url.ts';
 import { ObjectStoreError } from '../../object-store.ts';
 import { digest } from './digest.ts';
 
@@ -41,7 +42,8 @@ export class S3Client {
   #providerChain: Promise<() => Promise<Credentials>> | undefined;
   #isClosed = false;
 
-  constructor({ bucket, region, endpoint }: S3Location, environment: Environment) {
+  constructor(location: S3Location, environment: Environment) {
+    const { bucket, region, endpoint = endpointFrom(environment) } = location;
     this.#environment = environment;
     this.#region =
       [region, environment['AWS_REGION'], environment['AWS_DEFAULT_REGION']].find(Boolean) ??
@@ -110,6 +112,15 @@ export class S3Client {
       throw noCredentials('check the profile or role of the AWS provider chain');
     });
   }
+}
+
+function endpointFrom(environment: Environment): string | undefined {
+  const name = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].find(
+    (variable) => environment[variable],
+  );
+  const endpoint = name && environment[name];
+  if (endpoint === undefined || isEndpoint(endpoint)) return endpoint;
+  throw new HighwaterError('INVALID_CONFIG', `invalid URL in ${name}: expected https://host:port`);
 }
 
 /** The chain caches credentials, and renews them before they expire. */

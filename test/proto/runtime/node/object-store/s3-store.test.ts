@@ -80,6 +80,19 @@ describe('S3Store', () => {
     },
   );
 
+  it.each(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'])(
+    'takes its endpoint from %s',
+    async (name) => {
+      const open = (endpoint: string) =>
+        openObjectStore(parseStorageUrl('s3://bucket', 'the test'), {
+          ...environment,
+          [name]: endpoint,
+        });
+      await expect(open('http://127.0.0.1:1').get('a')).rejects.toThrow('127.0.0.1:1');
+      expect(() => open('host:9000')).toThrow(`invalid URL in ${name}:`);
+    },
+  );
+
   it('fails a download that is cut short', async () => {
     const { store } = await serve((_, response) =>
       response
