@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { resetLog } from '../../../broker/replication/core/follower.ts';
 import type { Role } from '../../../broker/replication/core/state.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
@@ -245,10 +246,15 @@ describe('WatermarkChecker', () => {
     ).toThrow('back from 5 to 4');
   });
 
-  it('allows a reset follower to lower its high watermark only if it was empty', () => {
+  it.each([
+    ['pending', 5],
+    ['stored', 3],
+  ])('lets only an empty follower lower its high watermark in a %s reset', (_, storedStart) => {
     const state = replica();
     applyInput(state, { kind: 'metadata', metadata: metadata({ leader: nodeId(2) }) });
-    const recreated = seen(1, { role: state.role, watermark: 3, logStart: 3, end: 3 });
+    resetLog(state, offset(3), []);
+    const driver = { ...seen(1).driver, state };
+    const recreated = seen(1, { driver, watermark: 3, logStart: storedStart, end: 3 });
     const from = (logStart: number) => () =>
       withoutPeers.changed(change(recreated, { before: { ...before, logStart, end: 5 } }));
     expect(from(5)).not.toThrow();

@@ -236,11 +236,12 @@ export class TruncationChecker implements ReplicaChecker {
  * transaction marker copies the log again; `CandidateChecker` verifies that it is not electable.
  */
 function mayGoBack(
-  { role, logStart, end, driver }: SeenReplica,
+  { role, end, driver }: SeenReplica,
   before: Pick<SeenReplica, 'logStart' | 'end'>,
 ): boolean {
-  const staysEmpty = before.logStart === before.end && logStart === end;
   const { metadata, log } = driver.state;
+  // Use the core's start offset, because storage may apply a reset some events later.
+  const staysEmpty = before.logStart === before.end && log.start === end;
   const isRecopying =
     driver.log.hasTransactions === true &&
     metadata?.settings.isCompacted === true &&
