@@ -166,7 +166,9 @@ describe('a pipelining Kafka producer', () => {
       batchOfSize(bytes, { ...unsequenced, codec: gzipCodec }),
     );
     const results = await Promise.all(
-      batches.map((batch) => connection.send(produceApi, 9, produceRequest(batch))),
+      batches.map((batch) =>
+        connection.send(produceApi, 9, { ...produceRequest(batch), timeoutMs: patience.timeout }),
+      ),
     );
     expect(results.map(({ responses }) => responses[0]?.partitionResponses[0]?.baseOffset)).toEqual(
       [1, 2, 3, 4],
