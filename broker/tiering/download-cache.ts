@@ -69,7 +69,8 @@ export class DownloadCache<Value extends object> {
 
   /** Starts a download early, if that leaves half of the cache to readers that are waiting. */
   prefetch(download: Download<Value>): void {
-    if (this.#entries.has(download.key)) return;
+    // A reader that waits for space for a large block could be starved by its own read-ahead.
+    if (this.#spaceWait !== undefined || this.#entries.has(download.key)) return;
     const nowMs = this.#clock.now();
     let heldBytes = download.bytes;
     for (const { bytes, heldUntilMs } of this.#entries.values())

@@ -56,6 +56,17 @@ describe('DownloadCache', () => {
     expect(started).toEqual(['a']);
   });
 
+  it('does not read ahead while a reader waits for space', async () => {
+    const { cache, download, started, time } = createCache();
+    await cache.get({ ...download('small'), bytes: 1 });
+    const waiting = whenDownloaded(() =>
+      cache.get({ ...download('large'), bytes: 2 * blockBytes }),
+    );
+    cache.prefetch({ ...download('next'), bytes: 1 });
+    await time.complete(waiting, 5_000);
+    expect(started).toEqual(['small', 'large']);
+  });
+
   it('repeats a failure for a while before it tries again', async () => {
     const { cache, download, started, time } = createCache();
     await cache.get(download('bad'));
