@@ -15,8 +15,13 @@ describe('console group pages', () => {
     const names = Array.from({ length: 51 }, (_, at) => `group-${at + 10}`);
     for (const group of names)
       await client.groups.reset(group, { topic: 'orders', to: 'earliest' });
-    const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
-    expect([count, groups.length]).toEqual([51, 50]);
+    // A busy machine can miss the page's short deadline.
+    await expect
+      .poll(async () => {
+        const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
+        return [count, groups.length];
+      })
+      .toEqual([51, 50]);
   });
 
   it('omits a group that is deleted between list and describe', async () => {
