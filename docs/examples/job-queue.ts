@@ -1,11 +1,10 @@
 /** A job queue with a retry, a delayed job, a dead letter and a redrive. */
-import { connect, defineTopic, NonRetriableError } from 'highwater';
+import { codecs, connect, defineTopic, NonRetriableError } from 'highwater';
 import { startCluster } from 'highwater/testing';
-import { z } from 'zod';
 
 await using cluster = await startCluster({ nodes: 3 });
 await using hw = await connect({ brokers: cluster.brokers, logger: false });
-const emails = defineTopic({ name: 'emails', value: z.object({ subject: z.string() }) });
+const emails = defineTopic({ name: 'emails', value: codecs.json<{ subject: string }>() });
 for (const name of ['emails', 'emails.failed', 'emails.sent'])
   await hw.admin.createTopic({ name, partitions: 1 });
 await hw.admin.createQueue({

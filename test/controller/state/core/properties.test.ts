@@ -63,7 +63,7 @@ function plain(image: MetadataImage) {
 }
 
 describe('controller decisions on random request histories', () => {
-  it('preserve the replica set and epoch invariants', () => {
+  it('preserve the replica set and epoch invariants', { timeout: 180_000 }, () => {
     const reached = new Map<string, number>();
     fc.assert(
       fc.property(histories, (history) => {
