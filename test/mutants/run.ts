@@ -1,8 +1,12 @@
 /** The `npm run mutants` command. */
+import { spawnSync } from 'node:child_process';
 import { parseToolOptions } from '../support/tool-options.ts';
 import { getHarness, type Harness, harnesses } from './harnesses.ts';
 import { readKills, saveKills, tryKill, type Verdict } from './kills.ts';
 import { mutants } from './mutants.ts';
+
+/** Node never unloads a module, and the bundles of all mutants do not fit in one heap. */
+const batchSize = 40;
 
 const usage = `Patches one bug at a time into the product and checks that a test harness detects it.
 
@@ -10,6 +14,7 @@ const usage = `Patches one bug at a time into the product and checks that a test
   npm run mutants -- raft/ watermark   only mutants whose name contains one of these
   npm run mutants -- --list            describe the mutants without running them
   npm run mutants -- --search          find and record seeds for mutants that survive
+  npm run mutants -- --batch 2         only the second batch of ${batchSize} mutants
 
 Options for --search:
   --in HARNESS   look for a kill in this harness, such as cluster-simulator
@@ -23,6 +28,7 @@ const { values, positionals: filters } = parseToolOptions(usage, {
   options: {
     list: { type: 'boolean', default: false },
     search: { type: 'boolean', default: false },
+    batch: { type: 'string' },
     in: { type: 'string' },
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '5000' },
@@ -41,6 +47,24 @@ async function main(): Promise<void> {
     for (const { name, rule, breaks } of selected) printRow(name, `${rule.padEnd(6)} ${breaks}`);
     return;
   }
+  const batchCount = Math.ceil(selected.length / batchSize);
+  if (values.batch === undefined && batchCount > 1) return spawnBatches(batchCount);
+  const batch = Number(values.batch ?? 1);
+  if (!Number.isInteger(batch) || batch < 1 || batch > batchCount)
+    throw new Error(`--batch must be from 1 to ${batchCount}, not "${values.batch}"`);
+  await runBatch(selected.slice((batch - 1) * batchSize, batch * batchSize));
+}
+
+/** Runs this command again for each batch, one process after another. */
+function spawnBatches(count: number): void {
+  for (let batch = 1; batch <= count; batch++) {
+    const args = [...process.execArgv, ...process.argv.slice(1), `--batch=${batch}`];
+    if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status !== 0) process.exitCode = 1;
+  }
+  if (process.exitCode === 1) console.log('At least one batch failed; see above.');
+}
+
+async function runBatch(selected: typeof mutants): Promise<void> {
   let failures = 0;
   for (const { name } of selected) {
     const isKilled = values.search ? await search(name) : await replay(name);
