@@ -17,7 +17,7 @@ import {
   truncateSync,
   writeSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../broker/testing/cluster-view.ts';
 import { oneOf } from '../../fuzz/random.ts';
@@ -43,11 +43,13 @@ export async function tearLogTails(context: FaultContext): Promise<void> {
     await killHard(context, id);
     await sleep(random.below(500));
   }
+  const tornLogs = new Map<string, string>();
   for (const segments of listSegments(node.data)) {
     const last = segments.at(-1);
     if (last === undefined || statSync(last).size === 0) continue;
     if (random.below(4) === 0) rmSync(last);
-    else truncateSync(last, Math.max(0, statSync(last).size - random.below(2_000)));
+    else truncateSync(last, Math.max(0, statSync(last).size - 1 - random.below(2_000)));
+    tornLogs.set(dirname(last), describeSegments(dirname(last)));
     stats.filesCorrupted++;
   }
   node.start();
@@ -55,6 +57,11 @@ export async function tearLogTails(context: FaultContext): Promise<void> {
     cluster.node(id).start();
     await sleep(context.durationMs);
   }
+  // An idle log stays in the ISR until a read or the scrubber finds its damage. The cluster looks
+  // healthy meanwhile, and the next fault could damage a second replica of the same partition.
+  await node.ready(detectionTimeoutMs);
+  for (const [folder, torn] of tornLogs)
+    await waitForRepair(folder, () => !existsSync(folder) || describeSegments(folder) !== torn);
 }
 
 /** Flips a bit in a sealed segment while the node is running. */
@@ -164,11 +171,20 @@ function tailLog(logPath: string): () => string[] {
 /** The segments of each log, oldest first. */
 function listSegments(data: string): string[][] {
   const logs = join(data, 'logs');
-  return listDirectory(logs).map((log) =>
-    listDirectory(join(logs, log))
-      .filter((name) => /^\d{20}\.log$/.test(name))
-      .map((name) => join(logs, log, name)),
-  );
+  return listDirectory(logs).map((log) => segmentsIn(join(logs, log)));
+}
+
+function segmentsIn(folder: string): string[] {
+  return listDirectory(folder)
+    .filter((name) => /^\d{20}\.log$/.test(name))
+    .map((name) => join(folder, name));
+}
+
+/** A text that changes whenever a segment of the log is added, removed or resized. */
+function describeSegments(folder: string): string {
+  return segmentsIn(folder)
+    .map((path) => `${path} ${statSync(path, { throwIfNoEntry: false })?.size}`)
+    .join();
 }
 
 function beginsWith(path: string, original: Buffer): boolean {
