@@ -51,7 +51,7 @@ export function presentComparison({ figures, samples }: BenchOutcome): Presentat
     const range = [Math.min(...values), Math.max(...values)].map(formatFigure).join('–');
     return formatFigure(figures[key]) + (values.length > 1 ? ` <sub>${range}</sub>` : '');
   };
-  const times = (key: string): string => `${figures[key]?.toFixed(1)}×`;
+  const times = (key: string): string => `${figures[key]?.toFixed(2)}×`;
   return {
     headline: [
       `Highwater **writes at ${times('same_client_produce_vs_kafka')} and reads at ${times('same_client_consume_vs_kafka')}** the speed of`,
