@@ -23,6 +23,7 @@ import {
   toTopicRef,
 } from './partitions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
+import { SequenceGaps } from './sequence-gaps.ts';
 import { producerError, toProducerIdentity } from './transactions.ts';
 
 type Request = RequestOf<typeof produceApi>;
@@ -47,6 +48,7 @@ const leaderAckTimeoutMs = 30_000;
 const maxThrottleTimeMs = 30_000;
 /** From this version on, a write adds its partition to the transaction (KIP-890). */
 const firstTv2Version = 12;
+const sequenceGaps = new WeakMap<KafkaPeer, SequenceGaps>();
 
 export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
   router.register(produceApi, {
@@ -129,7 +131,10 @@ function produce(
   const throttleTimeMs = Math.floor(
     Math.min(api.admission.quotas.produce.delayMs(context.principal), maxThrottleTimeMs),
   );
-  return respond(pending, outline, new LeaderHints(api.routing, context.listener), throttleTimeMs);
+  const gaps = sequenceGaps.get(peer) ?? new SequenceGaps();
+  sequenceGaps.set(peer, gaps);
+  const hints = new LeaderHints(api.routing, context.listener);
+  return respond(pending, outline, { hints, gaps }, throttleTimeMs);
 }
 
 /** The part of the request frame from its first batch to its last. */
@@ -156,16 +161,17 @@ async function closeOnFailure(
 async function respond(
   pending: Promise<ProduceResponse>,
   outline: readonly TopicOutline[],
-  hints: LeaderHints,
+  { hints, gaps }: { hints: LeaderHints; gaps: SequenceGaps },
   throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
   const responses = outline.map(({ name, topicId, partitionCount }) => ({
     name,
     topicId,
-    partitionResponses: Array.from({ length: partitionCount }, () =>
-      partitionResponse(nextResult(), topicId !== zeroUuid, hints),
-    ),
+    partitionResponses: Array.from({ length: partitionCount }, () => {
+      const response = partitionResponse(nextResult(), topicId !== zeroUuid, hints);
+      return gaps.explain(name || topicId, response);
+    }),
   }));
   return { responses, throttleTimeMs, nodeEndpoints: hints.endpoints() };
 }
