@@ -1,4 +1,4 @@
-/** What a replica needs from tiered storage. `broker/tiering` implements it. */
+/** The interface from a replica to tiered storage. `broker/tiering` implements it. */
 import type { Offset } from '../../proto/model/offset.ts';
 import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';

@@ -218,7 +218,7 @@ export class ReplicaLog implements LogListener {
     return this.#log.producers?.describe();
   }
 
-  /** What a replica whose log begins at `end` cannot learn about producers from its own batches. */
+  /** The producer state below `end`, for a replica whose log starts there. */
   producersBelow(end: Offset): ProducerSnapshot | undefined {
     return this.#log.producers?.snapshotBelow(end, maxSeededProducers);
   }

@@ -19,7 +19,7 @@ import { ReadRecord } from '../reader/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';
 import type { WorkerContext } from './worker-context.ts';
 
-/** What a worker asks the broker to do with a record. */
+/** The action that a worker requests for a record. */
 export interface Verdict {
   readonly disposition: Disposition;
   readonly delayMs?: number | undefined;

@@ -2,7 +2,7 @@ import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
 import { describeCause } from '../client-log.ts';
 
-/** What the components of one queue worker share. */
+/** Dependencies shared by the components of one queue worker. */
 export interface WorkerContext extends ClientContext {
   readonly queue: string;
   readonly memberId: string;
