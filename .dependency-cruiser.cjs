@@ -123,7 +123,7 @@ const libraries = [
   restrict(
     'http',
     '^(node:)?(http|https|http2)$',
-    ['^broker/listeners/http/', '^proto/runtime/node/object-store/', compositionRoots],
+    ['^broker/listeners/http/', '^broker/tiering/object-store/', compositionRoots],
     'the HTTP listener',
   ),
   restrict(
@@ -143,7 +143,7 @@ const libraries = [
     'declared-dependencies-only',
     'Shipped code may import only runtime, optional and peer dependencies.',
     // The web console's libraries are bundled into it.
-    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/main/build/'] },
+    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/cli/build/'] },
     {
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
       dependencyTypesNot: ['npm-peer'],

@@ -8,7 +8,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
-import { LatencyHistogram, type TrafficStats } from '../observability/metrics/traffic.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { AccessControl } from '../security/access-control.ts';
 import type { Credentials, Principal } from '../security/authenticator.ts';
 import type { Authorizer, Operation, Resource } from '../security/authorizer.ts';
@@ -18,9 +18,9 @@ import {
   type PartitionRef,
   type TopicRef,
 } from './hosted-partitions.ts';
-import type { MetadataSource } from './metadata-source.ts';
 import { Quotas } from './quotas.ts';
 import { createFailure, type Failure, failureToError, type RequestContext } from './request.ts';
+import { LatencyHistogram, type TrafficStats } from './traffic.ts';
 
 export interface AdmissionOptions {
   readonly access: AccessControl;

@@ -14,10 +14,10 @@ import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import type { TrafficStats } from '../observability/metrics/traffic.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { Principal } from '../security/authenticator.ts';
-import type { MetadataSource } from './metadata-source.ts';
 import type { RequestContext } from './request.ts';
+import type { TrafficStats } from './traffic.ts';
 
 interface QuotaOptions {
   readonly metadata: Pick<MetadataSource, 'image'>;

@@ -11,6 +11,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
+import { responseDeadline } from '../api/request.ts';
 import type {
   AdminChange,
   AdminChangeKind,
@@ -21,11 +22,10 @@ import type {
   EventCursor,
   EventQuery,
   VoterLiveness,
-} from '../api/controller-gateway.ts';
-import type { MetadataSource } from '../api/metadata-source.ts';
-import { responseDeadline } from '../api/request.ts';
+} from './controller-gateway.ts';
 import { type ControllerLinks, isTransient } from './controller-links.ts';
 import { EventJournalReader, type EventJournalSource } from './event-journal-reader.ts';
+import type { MetadataSource } from './metadata-source.ts';
 
 export interface ControllerClientOptions {
   readonly nodeId: NodeId;

@@ -8,9 +8,7 @@ import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
-import type { ShareLeader } from '../api/queue/share-leader.ts';
-import type { ShareLeaders } from '../api/queue/share-leaders.ts';
-import { queueHost } from '../api/queue/share-leaders.ts';
+import { TrafficStats } from '../api/traffic.ts';
 import { BackupWriter } from '../backup/backup-writer.ts';
 import { ClusterBackup } from '../backup/cluster-backup.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
@@ -29,10 +27,6 @@ import {
   createLockCoordinator,
   type LockCoordinator,
 } from '../coordinator/lock/lock-coordinator.ts';
-import {
-  createQueueCoordinator,
-  type QueueCoordinator,
-} from '../coordinator/queue/queue-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
@@ -44,7 +38,10 @@ import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
 import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
-import { TrafficStats } from '../observability/metrics/traffic.ts';
+import { createQueueCoordinator, type QueueCoordinator } from '../queue/queue-coordinator.ts';
+import type { ShareLeader } from '../queue/share-leader.ts';
+import type { ShareLeaders } from '../queue/share-leaders.ts';
+import { queueHost } from '../queue/share-leaders.ts';
 import { ControllerChannel } from '../replication/controller-channel.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';

@@ -23,7 +23,6 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { openObjectStore } from '../../proto/runtime/node/object-store/open.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
@@ -45,6 +44,7 @@ import {
   usesHttps,
 } from '../security/certificates.ts';
 import type { LogLimits } from '../storage/log-config.ts';
+import { openObjectStore } from '../tiering/object-store/open.ts';
 import type { TieringLimits } from '../tiering/tiering-context.ts';
 import { shareOpenFiles } from './resource-limits.ts';
 

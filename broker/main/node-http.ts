@@ -12,6 +12,9 @@ import {
   parseBasicCredentials,
   parseBearerToken,
 } from '../../proto/security/authorization-header.ts';
+import type { NodeReadiness } from '../cluster/readiness.ts';
+import type { ConsoleUser } from '../console/client-pool.ts';
+import { type ConsoleBackend, createConsoleBackend } from '../console/console-backend.ts';
 import { consoleAccess, metricsAccessCheck } from '../listeners/http/access.ts';
 import { serveConsole } from '../listeners/http/console-routes.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
@@ -21,14 +24,8 @@ import {
   serveHealth,
   serveMetrics,
 } from '../listeners/http/monitoring-routes.ts';
-import type { ConsoleUser } from '../observability/console/client-pool.ts';
-import {
-  type ConsoleBackend,
-  createConsoleBackend,
-} from '../observability/console/console-backend.ts';
-import { nodeMetrics } from '../observability/metrics/node-metrics.ts';
-import { createNodeView } from '../observability/node-view.ts';
-import type { NodeReadiness } from '../observability/readiness.ts';
+import { nodeMetrics } from '../metrics/node-metrics.ts';
+import { createNodeView } from '../metrics/node-view.ts';
 import type { AccessControl } from '../security/access-control.ts';
 import { onBehalfOfHeader } from '../security/authenticator.ts';
 import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';

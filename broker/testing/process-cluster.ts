@@ -5,8 +5,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FaultProxy } from '../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { FaultProxy } from './faults/fault-proxy.ts';
 import { freePorts } from './free-ports.ts';
 import { ProcessNode } from './process-node.ts';
 

@@ -8,7 +8,7 @@ import { connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { expectLosslessRestarts } from '../golden/rolling-restart.ts';
 
-const executable = 'dist/broker/main/highwater.cjs';
+const executable = 'dist/broker/cli/highwater.cjs';
 const { PREVIOUS_BUILD: previous = '' } = process.env;
 
 beforeEach((context) =>

@@ -1,7 +1,7 @@
 /** Checks the files in deploy/ against the metrics, settings and package layout. */
 import { describe, expect, it } from 'vitest';
-import { nodeMetrics } from '../../broker/observability/metrics/node-metrics.ts';
-import { createNodeView } from '../../broker/observability/node-view.ts';
+import { nodeMetrics } from '../../broker/metrics/node-metrics.ts';
+import { createNodeView } from '../../broker/metrics/node-view.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';

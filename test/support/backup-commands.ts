@@ -1,5 +1,5 @@
 import { ClusterBackup } from '../../broker/backup/cluster-backup.ts';
-import { commands } from '../../broker/main/commands.ts';
+import { commands } from '../../broker/cli/commands.ts';
 import { runCommandLine } from '../../client/cli/command-line.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 

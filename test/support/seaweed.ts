@@ -5,8 +5,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
 import { freePorts } from '../../broker/testing/free-ports.ts';
+import { openObjectStore } from '../../broker/tiering/object-store/open.ts';
 import { parseStorageUrl } from '../../proto/model/storage-url.ts';
-import { openObjectStore } from '../../proto/runtime/node/object-store/open.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { condaProgram } from './conda.ts';
 

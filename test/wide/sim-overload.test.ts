@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readGroups } from '../../broker/observability/console/group-pages.ts';
+import { readGroups } from '../../broker/console/group-pages.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';

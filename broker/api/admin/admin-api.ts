@@ -13,9 +13,6 @@ import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { measurementDeadline } from '../../replication/lag-measurement.ts';
-import type { Operation, Resource } from '../../security/authorizer.ts';
-import type { Admission } from '../admission.ts';
 import type {
   AdminChange,
   AdminChangeKind,
@@ -24,10 +21,13 @@ import type {
   ControllerGateway,
   EventPage,
   VoterLiveness,
-} from '../controller-gateway.ts';
+} from '../../cluster/controller-gateway.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
+import { measurementDeadline } from '../../replication/lag-measurement.ts';
+import type { Operation, Resource } from '../../security/authorizer.ts';
+import type { Admission } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
   type RequestContext,

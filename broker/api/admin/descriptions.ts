@@ -23,6 +23,7 @@ import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
 import {
   type MeasurementDeadline,
   measureLagBytes,
@@ -31,7 +32,6 @@ import {
 } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
-import type { MetadataSource, PartitionImage } from '../metadata-source.ts';
 import { failureToError } from '../request.ts';
 
 export interface ClusterDescription {

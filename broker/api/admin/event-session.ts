@@ -10,8 +10,8 @@ import type {
   EventCursor,
   EventPage,
   EventQuery,
-} from '../controller-gateway.ts';
-import { brokerShuttingDown, type MetadataSource } from '../metadata-source.ts';
+} from '../../cluster/controller-gateway.ts';
+import { brokerShuttingDown, type MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ClientStream, StreamSession } from '../request.ts';
 
 export interface EventSubscription extends EventQuery {

@@ -20,9 +20,9 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset, Revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
+import { type MetadataSource, waitForRevision } from '../../cluster/metadata-source.ts';
 import type { Partition } from '../../replication/partition.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
-import { type MetadataSource, waitForRevision } from '../metadata-source.ts';
 
 export interface LeadershipProverOptions {
   readonly nodeId: NodeId;

@@ -8,6 +8,8 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import {
   emptyGroup,
   type GroupState,
@@ -26,7 +28,6 @@ import type { TransactionCoordinator } from '../../coordinator/transaction/trans
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import {
   type HostedPartitions,
@@ -34,7 +35,6 @@ import {
   type PartitionRef,
   type TopicRef,
 } from '../hosted-partitions.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import {
   type ClientStream,
   createFailure,

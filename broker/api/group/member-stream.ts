@@ -6,13 +6,13 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Subscriber } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../coordinator/group/member-sessions.ts';
 import { checkClientName } from '../admission.ts';
-import type { MetadataSource } from '../metadata-source.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
 import {
   type AssignedPartitions,

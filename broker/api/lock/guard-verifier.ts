@@ -5,13 +5,13 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
+import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import {
   type LockCoordinator,
   verifyTokenMethod,
 } from '../../coordinator/lock/lock-coordinator.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
-import type { MetadataSource } from '../metadata-source.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
 import type { TokenFloor } from './core/token-floors.ts';

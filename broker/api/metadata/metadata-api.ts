@@ -8,14 +8,14 @@ import { type Revision, revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import type { Admission } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import {
   brokerShuttingDown,
   type MetadataSource,
   waitForLatestMetadata,
   waitForRevision,
-} from '../metadata-source.ts';
+} from '../../cluster/metadata-source.ts';
+import type { Admission } from '../admission.ts';
 import {
   type ClientStream,
   type RequestContext,

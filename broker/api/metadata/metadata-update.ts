@@ -5,7 +5,7 @@ import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { BrokerImage, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
-import type { PartitionImage } from '../metadata-source.ts';
+import type { PartitionImage } from '../../cluster/metadata-source.ts';
 
 export interface MetadataUpdate extends BrokerStatus {
   readonly revision: Revision;

@@ -5,6 +5,7 @@ import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
 import type { PartitionRead } from '../fetch/partition-reader.ts';
 import {
@@ -13,7 +14,6 @@ import {
   noTopicId,
   type TopicRef,
 } from '../hosted-partitions.ts';
-import { waitForLatestMetadata } from '../metadata-source.ts';
 import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
 import type { MetadataApiOptions } from './metadata-api.ts';
 

@@ -16,6 +16,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
@@ -32,7 +33,6 @@ import {
 } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import type { MetadataSource } from '../metadata-source.ts';
 import type { ProduceApi } from '../produce/produce-api.ts';
 import type {
   PartitionWrite,

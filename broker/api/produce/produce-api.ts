@@ -17,13 +17,13 @@ import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { Admission, PendingWrites } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
 import {
   checkLeaderEpoch,
   type HostedPartition,

@@ -10,13 +10,13 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
-import type { SharePartition } from '../../coordinator/queue/core/share-partition.ts';
-import { type Demand } from '../../coordinator/queue/core/share-partition.ts';
+import type { SharePartition } from '../../queue/core/share-partition.ts';
+import { type Demand } from '../../queue/core/share-partition.ts';
+import type { ShareLeader } from '../../queue/share-leader.ts';
+import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
 import { mayRead } from '../fetch/read-scheduler.ts';
 import { type Failure, type RequestContext, responseDeadline } from '../request.ts';
-import type { ShareLeader } from './share-leader.ts';
-import type { ShareLeaders } from './share-leaders.ts';
 
 export interface ReceiveLimits extends Demand {
   /** Exceeded only by the first record. */

@@ -9,16 +9,18 @@ import type { Acknowledgement, RefusedRange } from '../../../proto/model/deliver
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
+import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
-import type { Acknowledger } from '../../coordinator/queue/core/share-partition.ts';
-import { shareKey } from '../../coordinator/queue/core/share-store.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
+import type { Acknowledger } from '../../queue/core/share-partition.ts';
+import { shareKey } from '../../queue/core/share-store.ts';
+import { ShareLeader } from '../../queue/share-leader.ts';
+import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
 import { checkClientName } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import type { MetadataSource } from '../metadata-source.ts';
 import {
   bareResultBytes,
   errorToFailure,
@@ -35,8 +37,6 @@ import {
   type ReceiveLimits,
 } from './delayed-receive.ts';
 import { authorizeQueue, findQueue } from './queue-metadata.ts';
-import { ShareLeader } from './share-leader.ts';
-import type { ShareLeaders } from './share-leaders.ts';
 
 export interface QueueWorker {
   readonly queue: string;

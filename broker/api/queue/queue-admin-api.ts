@@ -6,18 +6,18 @@ import type { Offset, Revision } from '../../../proto/model/offset.ts';
 import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import type { AdminChange } from '../../cluster/controller-gateway.ts';
+import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import { type PartitionId, partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
-import type { AdminChange } from '../controller-gateway.ts';
+import type { QueueProgress } from '../../queue/queue-progress.ts';
+import { type QueuePartitionStats } from '../../queue/queue-progress.ts';
 import { groupPage } from '../group/group-api.ts';
 import { type GroupSummary, summarizeGroup } from '../group/group-description.ts';
 import { quoteName } from '../hosted-partitions.ts';
-import { waitForLatestMetadata } from '../metadata-source.ts';
 import { createFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
 import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
 import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
-import type { QueueProgress } from './queue-progress.ts';
-import { type QueuePartitionStats } from './queue-progress.ts';
 
 export interface QueueAdminApiOptions extends QueueMembershipApiOptions {
   readonly progress: QueueProgress;

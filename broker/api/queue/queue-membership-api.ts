@@ -1,13 +1,13 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { defaultQueueSettings } from '../../../proto/model/queue-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
+import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ShareHeartbeat } from '../../coordinator/group/core/share.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
 import { printableClientId } from '../group/membership-api.ts';
 import type { TopicPartitions } from '../group/topic-partitions.ts';
-import type { MetadataSource } from '../metadata-source.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { QueueWorker } from './delivery-api.ts';
 import { authorizeQueue, ensureQueue, findQueue } from './queue-metadata.ts';

@@ -5,10 +5,18 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import type {
+  AdminChange,
+  ControllerGateway,
+  QueueChangeKind,
+} from '../../cluster/controller-gateway.ts';
+import {
+  type MetadataSource,
+  waitForLatestMetadata,
+  waitForRevision,
+} from '../../cluster/metadata-source.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import type { AdminChange, ControllerGateway, QueueChangeKind } from '../controller-gateway.ts';
-import { type MetadataSource, waitForLatestMetadata, waitForRevision } from '../metadata-source.ts';
 import { type RequestContext, responseDeadline } from '../request.ts';
 
 interface Dependencies {

@@ -10,6 +10,8 @@ import { anonymousTransactionPrefix } from '../../../proto/model/transactional-i
 import { isTransactional } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
+import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
@@ -39,9 +41,7 @@ import {
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import type { ControllerGateway } from '../controller-gateway.ts';
 import { lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../metadata-source.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { createFailure, type Failure, type RequestContext } from '../request.ts';
 

@@ -4,8 +4,8 @@
  * follower.
  */
 import { type Client, Session } from '../../../client/index.ts';
-import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
 import { type PartitionRef, waitForLeader } from '../../testing/cluster-view.ts';
+import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { quantile } from '../recording.ts';

@@ -3,8 +3,8 @@
  * each node's inbound client bandwidth is capped to simulate a network interface of its own.
  */
 import type { Client } from '../../../client/index.ts';
-import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
+import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 
 /** Low enough that this cap, not the machine, is the bottleneck. */

@@ -8,13 +8,13 @@ import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import type { RpcRegistry, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
+import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
 import type {
   AdminChange,
   AdminChangeResult,
   ClusterChangeKind,
   EventPage,
-} from '../../api/controller-gateway.ts';
-import type { MetadataUpdate } from '../../api/metadata/metadata-update.ts';
+} from '../../cluster/controller-gateway.ts';
 import { registerDeliveryService } from './delivery-service.ts';
 import { registerFetchService } from './fetch-service.ts';
 import { registerGroupService } from './group-service.ts';

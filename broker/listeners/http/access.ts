@@ -10,7 +10,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort, isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import type { SeriesFilter } from '../../observability/metrics/registry.ts';
+import type { SeriesFilter } from '../../metrics/registry.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import { type Credentials, type Principal, permissionsKey } from '../../security/authenticator.ts';
 import { usesHttps } from '../../security/certificates.ts';

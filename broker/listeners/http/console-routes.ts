@@ -4,16 +4,13 @@ import type { SessionResponse } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { ClientPool } from '../../observability/console/client-pool.ts';
-import type { ConsoleClient } from '../../observability/console/console-client.ts';
-import { createGroupsReader, readGroups } from '../../observability/console/group-pages.ts';
-import type { LiveFeed, Viewer } from '../../observability/console/live-feed.ts';
-import { actions, type Operation, queries } from '../../observability/console/operations.ts';
-import {
-  createRecordPageReader,
-  parseRecordsQuery,
-} from '../../observability/console/record-pages.ts';
-import { RequestFields } from '../../observability/console/request-fields.ts';
+import type { ClientPool } from '../../console/client-pool.ts';
+import type { ConsoleClient } from '../../console/console-client.ts';
+import { createGroupsReader, readGroups } from '../../console/group-pages.ts';
+import type { LiveFeed, Viewer } from '../../console/live-feed.ts';
+import { actions, type Operation, queries } from '../../console/operations.ts';
+import { createRecordPageReader, parseRecordsQuery } from '../../console/record-pages.ts';
+import { RequestFields } from '../../console/request-fields.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import {

@@ -2,8 +2,8 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import type { MetricsRegistry } from '../../observability/metrics/registry.ts';
-import type { NodeReadiness } from '../../observability/readiness.ts';
+import type { NodeReadiness } from '../../cluster/readiness.ts';
+import type { MetricsRegistry } from '../../metrics/registry.ts';
 import { describeCaller, type HttpCaller, type MetricsView } from './access.ts';
 import type { HttpServer } from './http-server.ts';
 import { sendText, toHttpStatus } from './responses.ts';

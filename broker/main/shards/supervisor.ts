@@ -11,8 +11,8 @@ import {
   serveProbes,
 } from '../../listeners/http/monitoring-routes.ts';
 import { sendText } from '../../listeners/http/responses.ts';
-import { mergeMetrics } from '../../observability/metrics/merge-metrics.ts';
-import { MetricsRegistry } from '../../observability/metrics/registry.ts';
+import { mergeMetrics } from '../../metrics/merge-metrics.ts';
+import { MetricsRegistry } from '../../metrics/registry.ts';
 import type { Machine } from '../machine.ts';
 import type { ShardPlan } from './layout.ts';
 import { Shard } from './shard.ts';

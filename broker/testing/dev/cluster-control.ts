@@ -1,8 +1,8 @@
 /** Executes the web console's fault-injection buttons, on in-process nodes or child processes. */
 import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
-import type { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Cluster } from '../cluster.ts';
+import type { FaultProxy } from '../faults/fault-proxy.ts';
 import type { ProcessNode } from '../process-node.ts';
 
 export interface ClusterControl {

@@ -8,12 +8,12 @@ import {
   UsageError,
 } from '../../../client/cli/command.ts';
 import type { Output } from '../../../client/cli/output.ts';
-import { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseAddress } from '../../../proto/model/node-settings.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
+import { FaultProxy } from '../faults/fault-proxy.ts';
 import { ProcessNode } from '../process-node.ts';
 import { InProcessControl, ProcessControl } from './cluster-control.ts';
 import { startConsoleProxy } from './console-proxy.ts';

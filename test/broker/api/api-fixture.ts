@@ -6,18 +6,18 @@ import {
   type BrokerApiOptions,
   createBrokerApi,
 } from '../../../broker/api/broker-api.ts';
-import type { ControllerGateway } from '../../../broker/api/controller-gateway.ts';
 import {
   type HostedPartitions,
   type HostedTopic,
   hostedPartitions,
 } from '../../../broker/api/hosted-partitions.ts';
-import type { MetadataSource } from '../../../broker/api/metadata-source.ts';
+import { TrafficStats } from '../../../broker/api/traffic.ts';
 import { BrokerCalls } from '../../../broker/cluster/broker-calls.ts';
 import { ControllerClient } from '../../../broker/cluster/controller-client.ts';
+import type { ControllerGateway } from '../../../broker/cluster/controller-gateway.ts';
+import type { MetadataSource } from '../../../broker/cluster/metadata-source.ts';
 import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
 import { registerGrpcServices } from '../../../broker/listeners/grpc/grpc-listener.ts';
-import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { Partition } from '../../../broker/replication/partition.ts';
 import { AccessControl } from '../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../broker/security/audit-log.ts';

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Quotas } from '../../../broker/api/quotas.ts';
-import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/api/traffic.ts';
 import { fetchApi, produceApi } from '../../../proto/kafka/messages/records.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/api/traffic.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';

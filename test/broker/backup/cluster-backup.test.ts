@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { ClusterBackup } from '../../../broker/backup/cluster-backup.ts';
+import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { DirectoryStore } from '../../../proto/runtime/node/object-store/directory-store.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 
 const { root, dispose } = await scratch();

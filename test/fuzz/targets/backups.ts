@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { decodeCopy, encodeCopy } from '../../../broker/backup/cluster-backup.ts';
+import { parseListing } from '../../../broker/tiering/object-store/s3-store.ts';
 import { OffsetsCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseStorageUrl } from '../../../proto/model/storage-url.ts';
-import { parseListing } from '../../../proto/runtime/node/object-store/s3-store.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 const sample = { fence: 3, copiedAtMs: 1_000, offsets: [] };

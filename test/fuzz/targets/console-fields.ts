@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { parseRecordsQuery } from '../../../broker/observability/console/record-pages.ts';
-import { RequestFields } from '../../../broker/observability/console/request-fields.ts';
+import { parseRecordsQuery } from '../../../broker/console/record-pages.ts';
+import { RequestFields } from '../../../broker/console/request-fields.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { FuzzTarget } from '../runner.ts';
 

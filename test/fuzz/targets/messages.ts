@@ -9,8 +9,6 @@ import {
 } from '../../../broker/coordinator/group/record-codec.ts';
 import { claimRemoval, type LockRecord } from '../../../broker/coordinator/lock/core/lock-table.ts';
 import { lockMachine } from '../../../broker/coordinator/lock/lock-machine.ts';
-import type { QueueRecord } from '../../../broker/coordinator/queue/core/share-store.ts';
-import { queueMachine } from '../../../broker/coordinator/queue/queue-machine.ts';
 import type {
   StateMachine,
   StoredRecord,
@@ -19,6 +17,8 @@ import {
   decodeTransactionRecord,
   encodeTransactionRecord,
 } from '../../../broker/coordinator/transaction/record-codec.ts';
+import type { QueueRecord } from '../../../broker/queue/core/share-store.ts';
+import { queueMachine } from '../../../broker/queue/queue-machine.ts';
 import { StoredTransaction } from '../../../proto/generated/highwater/transaction/v1/records.ts';
 import { encodeRecords } from '../../../proto/metadata/records.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

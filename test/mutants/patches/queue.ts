@@ -1,7 +1,7 @@
 /** Mutants of queue delivery. */
 import type { Mutant } from '../patch.ts';
 
-const file = 'broker/coordinator/queue/core/share-partition.ts';
+const file = 'broker/queue/core/share-partition.ts';
 
 export const queueMutants: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 /** Set-up for scripted scenarios: simulated clusters without random faults or workload. */
-import { nodeMetrics } from '../../../broker/observability/metrics/node-metrics.ts';
-import type { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
-import { createNodeView } from '../../../broker/observability/node-view.ts';
+import { nodeMetrics } from '../../../broker/metrics/node-metrics.ts';
+import { createNodeView } from '../../../broker/metrics/node-view.ts';
+import type { MetricsRegistry } from '../../../broker/metrics/registry.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { SimCluster } from '../cluster/sim-cluster.ts';

@@ -7,8 +7,8 @@ import {
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
-import type { PartitionImage } from '../../../api/metadata-source.ts';
 import type { RequestContext } from '../../../api/request.ts';
+import type { PartitionImage } from '../../../cluster/metadata-source.ts';
 import { featureName } from '../api-versions.ts';
 import { clusterError, kafkaError, metadataError } from '../errors.ts';
 import { clusterFields } from '../metadata.ts';

@@ -9,8 +9,8 @@ import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/s
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
-import type { SettingChanges } from '../../../api/controller-gateway.ts';
 import type { RequestContext } from '../../../api/request.ts';
+import type { SettingChanges } from '../../../cluster/controller-gateway.ts';
 import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
 import { toTopicRef } from '../partitions.ts';
 import type { KafkaRouter } from '../router.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../../proto/model/users.ts';
 import { credentialForSaltedPassword } from '../../../../proto/security/scram-credentials.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
-import type { AdminChange } from '../../../api/controller-gateway.ts';
+import type { AdminChange } from '../../../cluster/controller-gateway.ts';
 import { clusterError, type KafkaError, kafkaError } from '../errors.ts';
 import type { KafkaRouter } from '../router.ts';
 import { runItems } from './items.ts';

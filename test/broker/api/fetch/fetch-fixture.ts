@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { PartitionReader } from '../../../../broker/api/fetch/partition-reader.ts';
 import { createFailure } from '../../../../broker/api/request.ts';
-import { TrafficStats } from '../../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../../broker/api/traffic.ts';
 import type { Partition } from '../../../../broker/replication/partition.ts';
 import {
   FetchResponse,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { maxDiskReads } from '../../../../broker/api/fetch/read-scheduler.ts';
-import { TrafficStats } from '../../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../../broker/api/traffic.ts';
 import {
   type FetchResponse,
   fetchService,

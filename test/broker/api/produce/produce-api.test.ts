@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { TrafficStats } from '../../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../../broker/api/traffic.ts';
 import {
   type PartitionWrite,
   produceService,

@@ -3,14 +3,14 @@ import { get, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { ClientPool } from '../../../../broker/console/client-pool.ts';
+import type { LiveFeed } from '../../../../broker/console/live-feed.ts';
 import { serveConsole } from '../../../../broker/listeners/http/console-routes.ts';
 import {
   createHttpServer,
   type HttpServer,
 } from '../../../../broker/listeners/http/http-server.ts';
 import { consoleClientFactory } from '../../../../broker/main/node-http.ts';
-import { ClientPool } from '../../../../broker/observability/console/client-pool.ts';
-import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
 import { AccessControl } from '../../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../../broker/security/audit-log.ts';
 import { openAuthenticator } from '../../../../broker/security/authenticator.ts';

@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
 import { createScrape, serveMetrics } from '../../../../broker/listeners/http/monitoring-routes.ts';
-import { MetricsRegistry } from '../../../../broker/observability/metrics/registry.ts';
+import { MetricsRegistry } from '../../../../broker/metrics/registry.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 

@@ -8,8 +8,8 @@ import {
   InProcessControl,
   ProcessControl,
 } from '../../../../broker/testing/dev/cluster-control.ts';
+import { FaultProxy } from '../../../../broker/testing/faults/fault-proxy.ts';
 import { ProcessNode } from '../../../../broker/testing/process-node.ts';
-import { FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 
 describe('InProcessControl', () => {
   it('shows a node as killed if its restart fails', async () => {

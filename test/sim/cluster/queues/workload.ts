@@ -1,6 +1,6 @@
 /** A producer, unreliable workers and an operator, all on one partition of a queue. */
 
-import type { ShareLeader } from '../../../../broker/api/queue/share-leader.ts';
+import type { ShareLeader } from '../../../../broker/queue/share-leader.ts';
 import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';

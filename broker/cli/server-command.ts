@@ -1,0 +1,97 @@
+/** `highwater server`: runs one node, or a supervisor of several, until it is stopped. */
+import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
+import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
+import { whenAborted } from '../../proto/runtime/abort.ts';
+import { loadSettings, parseSettings } from '../main/config.ts';
+import { tuneGarbageCollector } from '../main/gc-tuning.ts';
+import { createNodeMachine, type Machine, type NodeMachine } from '../main/machine.ts';
+import { type RunningNode, startNode } from '../main/node.ts';
+import { shareMemory } from '../main/resource-limits.ts';
+import { answerSupervisor, inheritedSettings } from '../main/shards/channel.ts';
+import { planShards, rejectOrphanedShards } from '../main/shards/layout.ts';
+import { supervise } from '../main/shards/supervisor.ts';
+
+export const serverCommand: Command = {
+  isService: true,
+  options: [
+    {
+      name: 'config',
+      value: 'FILE',
+      description: 'JSON file of settings (default: highwater.json, if it exists).',
+    },
+    ...nodeFlags.map((setting) =>
+      setting.type.kind === 'boolean'
+        ? { name: setting.name, description: setting.description }
+        : {
+            name: setting.name,
+            value: 'VALUE',
+            description: `${setting.description}${setting.default === undefined || setting.default === '' ? '' : ` [${setting.default}]`}`,
+          },
+    ),
+  ],
+  examples: [
+    'highwater server --data ./data',
+    'highwater server --data ./data --shards 8',
+    'highwater server --config /etc/highwater/highwater.json',
+    'highwater server --node-id 2 --quorum 1@a:9093,2@b:9093,3@c:9093 --listen b:9092 --peer-listen b:9093 --tls-cert b.pem --tls-key b.key --tls-ca ca.pem --tokens-file tokens',
+  ],
+  async run(context) {
+    const inherited = inheritedSettings(context.environment);
+    const settings = inherited ?? loadSettings(context);
+    const config = parseSettings(settings);
+    const machine = createNodeMachine(config, context.environment);
+    const stopReloading = scheduleReloads(machine);
+    try {
+      if (inherited !== undefined) return await serve(config, machine, context, answerSupervisor);
+      await rejectOrphanedShards(machine.fileSystem, config);
+      if (config.shards === 0) return await serve(config, machine, context);
+      return await supervise(config, planShards(settings), machine, context);
+    } finally {
+      stopReloading();
+    }
+  },
+};
+
+/** Polling lets a tool rotate certificates or tokens without signalling this process. */
+const reloadIntervalMs = 60_000;
+
+/** Handles SIGHUP even without TLS, so that signalling every node never terminates one. */
+function scheduleReloads(machine: NodeMachine): () => void {
+  const reload = (): void => machine.reload();
+  process.on('SIGHUP', reload);
+  const timer = setInterval(reload, reloadIntervalMs).unref();
+  return () => {
+    clearInterval(timer);
+    process.off('SIGHUP', reload);
+  };
+}
+
+/** Runs a node until the signal aborts and returns the exit code. Exits if the node fails. */
+export async function serve(
+  config: NodeConfig,
+  machine: Machine,
+  {
+    signal,
+    output,
+  }: Pick<CommandContext, 'signal'> & { readonly output: Pick<CommandContext['output'], 'value'> },
+  onStarted?: (node: RunningNode) => void,
+): Promise<number> {
+  tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
+  const node = await startNode(config, machine, signal);
+  onStarted?.(node);
+  const { grpc, peer, http } = node.addresses;
+  output.value({ node: node.nodeId, grpc, peer, http });
+  // A failure can make shutdown hang, and a failed shutdown leaves ports open.
+  const stopped = whenAborted(signal).then(() => node.stop());
+  const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);
+  if (failure !== undefined) {
+    machine.logger.error('node-failed', 'Fatal error; the node is exiting.', {
+      error: failure,
+    });
+    machine.flushLog();
+    // The failed component may keep the event loop alive. The next start recovers as after a crash.
+    process.exit(exitCodes.failed);
+  }
+  machine.flushLog();
+  return exitCodes.ok;
+}

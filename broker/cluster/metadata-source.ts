@@ -1,0 +1,70 @@
+import type { MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { Revision, Term } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { waitUntil } from '../../proto/runtime/wait-until.ts';
+import { type RequestContext, responseDeadline } from '../api/request.ts';
+import type { ControllerGateway } from './controller-gateway.ts';
+
+/** This broker's view of the cluster metadata. */
+export interface MetadataSource {
+  readonly image: MetadataImage;
+  /** An earlier image, if it is still cached. */
+  imageAt(revision: Revision): MetadataImage | undefined;
+  /** True while the broker has no lease from the controllers, so the image may be outdated. */
+  readonly isStale: boolean;
+  /** True once the broker is shutting down. The image will not change again. */
+  readonly isClosed: boolean;
+  readonly activeController: NodeId | undefined;
+  /** The Raft term that the active controller last reported. */
+  readonly term: Term;
+  /** Calls `listener` after any of the above changes. Returns a function that unsubscribes. */
+  watch(listener: () => void): () => void;
+}
+
+/** A partition's entry in the metadata image. */
+export type PartitionImage = NonNullable<ReturnType<TopicImage['partitions']['get']>>;
+
+interface Dependencies {
+  readonly metadata: MetadataSource;
+  readonly clock: Clock;
+}
+
+/** Resolves once the image includes everything that was committed before the call. */
+export async function waitForLatestMetadata(
+  dependencies: Dependencies & { readonly controller: ControllerGateway },
+  context: RequestContext,
+): Promise<void> {
+  const deadlineMs = responseDeadline(context, dependencies.clock);
+  const revision = await dependencies.controller.committedRevision(context);
+  await waitForRevision(dependencies, revision, deadlineMs, context.signal);
+}
+
+/**
+ * Resolves once the image reaches `minRevision`. Rejects with STALE_METADATA at the deadline. Pass
+ * `signal` when a client chose the revision, because nothing else limits its abandoned waits.
+ */
+export async function waitForRevision(
+  { metadata, clock }: Dependencies,
+  minRevision: Revision,
+  deadlineMs: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  const isReached = (): boolean => metadata.image.revision >= minRevision;
+  await waitUntil(() => isReached() || metadata.isClosed, {
+    clock,
+    deadlineMs,
+    signal,
+    subscribe: (wake) => metadata.watch(wake),
+  });
+  if (isReached()) return;
+  if (metadata.isClosed) throw brokerShuttingDown();
+  const { revision } = metadata.image;
+  const message = `timed out waiting for metadata revision ${minRevision}; this broker is at ${revision}`;
+  throw new HighwaterError('STALE_METADATA', message, { facts: { revision, minRevision } });
+}
+
+export function brokerShuttingDown(): HighwaterError {
+  return new HighwaterError('SHUTTING_DOWN', 'this broker is shutting down');
+}

@@ -1,0 +1,46 @@
+/** The web console's queries about queues. */
+
+import type { QueueRow, QueuesResponse, QueueView } from '../../proto/console/messages.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import type { ConsoleCallOptions, ConsoleClient } from './console-client.ts';
+import type { RequestFields } from './request-fields.ts';
+
+/** Maximum queues per response, because counting a queue's jobs asks all of its leaders. */
+const maxQueues = 24;
+/** Three rounds of this concurrency and timeout fit in the time allowed for a request. */
+const concurrency = 8;
+const describeTimeoutMs = 1_500;
+
+export async function listQueues(
+  { admin }: ConsoleClient,
+  fields: RequestFields,
+  limits: ConsoleCallOptions,
+): Promise<QueuesResponse> {
+  const filter = fields.text('filter').toLowerCase();
+  const matches = (await admin.listQueues(limits)).filter(({ name }) =>
+    name.toLowerCase().includes(filter),
+  );
+  const rows = new Map<string, QueueRow>(
+    matches.slice(0, maxQueues).map(({ name }) => [name, { name }]),
+  );
+  await forEachConcurrent([...rows.keys()], concurrency, async (name) => {
+    // A queue whose coordinator does not respond is listed without counts.
+    const queue = await admin
+      .describeQueue(name, { ...limits, timeoutMs: describeTimeoutMs })
+      .catch(() => undefined);
+    if (queue !== undefined) rows.set(name, toRow(queue));
+  });
+  return { count: matches.length, queues: [...rows.values()] };
+}
+
+function toRow({
+  name,
+  workers,
+  ready,
+  inFlight,
+  delayed,
+  dead,
+  oldestAgeMs,
+}: QueueView): QueueRow {
+  return { name, workerCount: workers.length, ready, inFlight, delayed, dead, oldestAgeMs };
+}

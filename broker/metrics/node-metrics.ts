@@ -1,0 +1,316 @@
+/** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
+
+import {
+  isColocated,
+  isUnderReplicated,
+  partitionMinIsr,
+} from '../../proto/metadata/eligibility.ts';
+import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import { usageByTopic } from '../api/admin/log-usage.ts';
+import type { TopicTraffic, TrafficStats } from '../api/traffic.ts';
+import type { MaintenanceCounts } from '../replication/log-maintenance.ts';
+import { addGroupMetrics, type LagPeers } from './group-metrics.ts';
+import type { NodeView } from './node-view.ts';
+import { addProcessMetrics } from './process-metrics.ts';
+import { addQueueMetrics } from './queue-metrics.ts';
+import { type HistogramData, MetricsRegistry } from './registry.ts';
+import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
+import { addTieringMetrics } from './tiering-metrics.ts';
+import { addTransactionMetrics } from './transaction-metrics.ts';
+
+const maxTopicSeries = 1_000;
+
+/** The help texts are also the source of the generated metrics reference. */
+export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
+  const registry = new MetricsRegistry();
+  registry.gauge('highwater_ready', '1 if the node is ready to serve, else 0.', () =>
+    Number(node.isReady()),
+  );
+  addQuorumGauges(registry, node);
+  registry.gauge(
+    'highwater_certificate_expires_seconds',
+    "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
+    () => {
+      const expiresMs = node.certificateExpiresMs();
+      return expiresMs === undefined ? [] : [[{}, expiresMs / 1_000]];
+    },
+  );
+  addTrafficMetrics(registry, node.traffic);
+  addPartitionGauges(registry, node);
+  registry.gauge(
+    'highwater_partitions_semi_sync_degraded',
+    'Partitions led by this node where acks=semi-sync is currently degraded to acks=leader.',
+    () => [...node.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
+  );
+  addReplicationMetrics(registry, node);
+  addDiskGauges(registry, node);
+  addMaintenanceCounters(registry, node);
+  registry.gauge(
+    'highwater_backup_lag_seconds',
+    "How long this broker's copies to remote storage are overdue, by kind: metadata, offsets or compacted.",
+    () => node.backupLags().map(([kind, lagMs]) => [{ kind }, lagMs / 1_000]),
+  );
+  addTopicMetrics(registry, node);
+  addGroupMetrics(registry, node, peers);
+  addAuditCounters(registry, node);
+  addQuotaCounters(registry, node);
+  addTieringMetrics(registry, node);
+  addTransactionMetrics(registry, node);
+  addQueueMetrics(registry, node);
+  addLockMetrics(registry, node);
+  addProcessMetrics(registry);
+  return registry;
+}
+
+function addAuditCounters(registry: MetricsRegistry, node: NodeView): void {
+  const samples = (key: 'total' | 'dropped') => () =>
+    Array.from(node.auditCounts, ([kind, counts]) => [{ kind }, counts[key]] as const);
+  registry.counter(
+    'highwater_audit_events_total',
+    'Logins, denials and administrative changes, by kind.',
+    samples('total'),
+  );
+  registry.counter(
+    'highwater_audit_events_dropped_total',
+    'Audit events that were not logged because of the rate limit, by kind.',
+    samples('dropped'),
+  );
+}
+
+function addQuotaCounters(registry: MetricsRegistry, { traffic: { quotas } }: NodeView): void {
+  registry.counter(
+    'highwater_quota_delay_seconds_total',
+    'Time that requests and streams have waited for a rate quota, by kind.',
+    () => Object.entries(quotas.delayedMs).map(([kind, ms]) => [{ kind }, ms / 1_000] as const),
+  );
+  registry.counter(
+    'highwater_quota_connection_refusals_total',
+    'Logins and calls that were refused because of a connection quota.',
+    () => quotas.refusals,
+  );
+}
+
+function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge(
+    'highwater_active_controller',
+    '1 if this node is the active controller, else 0.',
+    () => Number(node.isActiveController()),
+  );
+  registry.gauge(
+    'highwater_in_touch_with_controllers',
+    '1 if this node is in contact with a majority of the controllers, else 0. While 0, the partition gauges are stale.',
+    () => Number(node.isInTouch()),
+  );
+  // A voter whose directory was wiped still becomes ready as a broker. Only this metric shows that
+  // its vote is missing.
+  registry.gauge(
+    'highwater_voters_silent',
+    'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
+    () => node.unresponsiveVoters(5_000),
+  );
+}
+
+/** A node without logs reports no free-space sample, since 0 would trigger an alert. */
+function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge('highwater_disk_free_bytes', 'Free space on the log disk.', () => {
+    const space = node.maintenance()?.space;
+    return space === undefined ? [] : [[{}, space.freeBytes]];
+  });
+  registry.gauge(
+    'highwater_disk_full',
+    '1 if writes are rejected because the disk is full or would drop below disk-reserve-bytes, else 0.',
+    () => Number(node.maintenance()?.space.isOutOfSpace ?? false),
+  );
+}
+
+function addMaintenanceCounters(registry: MetricsRegistry, node: NodeView): void {
+  const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
+    ['compaction_passes', 'Compaction passes.', 'compactions'],
+    ['compaction_bytes', 'Bytes processed by compaction.', 'compactedBytes'],
+    ['compaction_records_dropped', 'Records removed by compaction.', 'recordsDropped'],
+    ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
+    ['log_damages_found', 'Logs in which the scrubber found corruption.', 'damagesFound'],
+  ];
+  for (const [name, help, key] of rows) {
+    registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);
+  }
+}
+
+function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): void {
+  registry.counter(
+    'highwater_produced_bytes_total',
+    'Bytes accepted from producers.',
+    () => traffic.producedBytes,
+  );
+  registry.counter(
+    'highwater_produced_records_total',
+    'Records accepted from producers.',
+    () => traffic.producedRecords,
+  );
+  registry.counter(
+    'highwater_fetched_bytes_total',
+    'Bytes sent to consumers. Excludes replication.',
+    () => traffic.fetchedBytes,
+  );
+  registry.histogram('highwater_produce_seconds', 'Produce request latency.', () => [
+    [{}, inSeconds(traffic.produceMs)],
+  ]);
+  registry.gauge(
+    'highwater_kafka_connections',
+    'Open connections of Kafka clients.',
+    () => traffic.kafkaConnections,
+  );
+  registry.counter(
+    'highwater_kafka_disconnects_total',
+    'Connections of Kafka clients that the broker closed, by reason.',
+    () => [...traffic.kafkaDisconnects].map(([reason, count]) => [{ reason }, count]),
+  );
+  registry.histogram(
+    'highwater_request_seconds',
+    'Unary request latency, by method. Fetch includes its wait for records.',
+    () =>
+      [...traffic.requestMs]
+        .filter(([, { counts }]) => counts.some((count) => count > 0))
+        .map(([method, latencies]) => [{ method }, inSeconds(latencies)]),
+  );
+}
+
+function inSeconds({ bounds, counts, sum }: HistogramData): HistogramData {
+  return { bounds: bounds.map((ms) => ms / 1_000), counts, sum: sum / 1_000 };
+}
+
+function addTopicMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const topics = registry.oncePerScrape(() =>
+    usageByTopic(node.replicas(), node.traffic).flatMap(({ logs, ...usage }) => {
+      const topic = node.image()?.topics.get(usage.topicId)?.name;
+      const sizeBytes = logs.reduce((sum, log) => sum + log.sizeBytes, 0);
+      return topic === undefined ? [] : { ...usage, topic, sizeBytes };
+    }),
+  );
+  const samples = (key: keyof TopicTraffic | 'sizeBytes') => () =>
+    keepLargest(
+      topics().map((usage) => [{ topic: usage.topic }, usage[key]]),
+      maxTopicSeries,
+    );
+  registry.gauge(
+    'highwater_topic_size_bytes',
+    "Size of this node's replicas, by topic.",
+    samples('sizeBytes'),
+  );
+  const counters = [
+    ['produced_bytes', 'Bytes accepted from producers, by topic.', 'producedBytes'],
+    ['produced_records', 'Records accepted from producers, by topic.', 'producedRecords'],
+    ['fetched_bytes', 'Bytes sent to consumers, by topic.', 'fetchedBytes'],
+    [
+      'fetched_records',
+      'Records sent to consumers, by topic. Counted by offset, so compacted records are included.',
+      'fetchedRecords',
+    ],
+  ] as const;
+  for (const [name, help, key] of counters)
+    registry.counter(`highwater_topic_${name}_total`, help, samples(key));
+  registry.gauge(
+    'highwater_topics_omitted',
+    `Topics left out of each per-topic metric, which reports its ${maxTopicSeries} largest values.`,
+    () => Math.max(0, topics().length - maxTopicSeries),
+  );
+}
+
+/** These gauges are absent until the node has current metadata, since 0 would look healthy. */
+function addPartitionGauges(registry: MetricsRegistry, node: NodeView): void {
+  const gauge = (name: string, help: string, read: (image: MetadataImage) => number): void =>
+    registry.gauge(name, help, () => {
+      const image = node.image();
+      return image === undefined ? [] : read(image);
+    });
+  const count = (matches: (health: PartitionHealth) => boolean) => (image: MetadataImage) => {
+    let found = 0;
+    for (const health of hostedPartitionHealth(image, node.nodeId)) if (matches(health)) found++;
+    return found;
+  };
+  gauge(
+    'highwater_partitions_led',
+    'Partitions that this node leads.',
+    count((health) => health.isLeader),
+  );
+  gauge(
+    'highwater_partitions_hosted',
+    'Partitions with a replica on this node.',
+    count(() => true),
+  );
+  // Counted cluster-wide, because every node that hosts an offline partition may be down.
+  gauge(
+    'highwater_partitions_offline',
+    'Partitions without a leader, across the whole cluster. Like the other gauges derived from metadata, absent until the node has caught up after start-up.',
+    (image) => image.leaderlessCount,
+  );
+  gauge(
+    'highwater_partitions_under_replicated',
+    'Partitions led by this node whose ISR is smaller than the replication factor.',
+    count((health) => health.isLeader && health.isUnderReplicated),
+  );
+  gauge(
+    'highwater_partitions_under_min_isr',
+    'Partitions led by this node whose ISR is below min.insync.replicas, so acks=all writes are rejected.',
+    count((health) => health.isLeader && health.isUnderMinIsr),
+  );
+  gauge(
+    'highwater_partitions_colocated',
+    'Partitions led by this node that have two replicas on one machine.',
+    (image) =>
+      partitionsOn(image, node.nodeId).filter(
+        ({ partition }) => partition.leader === node.nodeId && isColocated(image, partition),
+      ).length,
+  );
+}
+
+interface PartitionHealth {
+  readonly isLeader: boolean;
+  readonly isUnderReplicated: boolean;
+  readonly isUnderMinIsr: boolean;
+}
+
+function* hostedPartitionHealth(
+  image: MetadataImage,
+  nodeId: NodeId,
+): IterableIterator<PartitionHealth> {
+  for (const { topic, partition } of partitionsOn(image, nodeId)) {
+    const { leader, isr } = partition;
+    yield {
+      isLeader: leader === nodeId,
+      isUnderReplicated: isUnderReplicated(partition),
+      isUnderMinIsr: isr.length < partitionMinIsr(topic, partition),
+    };
+  }
+}
+
+function addLockMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const locks = registry.oncePerScrape(() => [...node.locks()]);
+  const counters = node.traffic.locks;
+  registry.gauge(
+    'highwater_locks_held',
+    'Held locks that this node coordinates.',
+    () => locks().filter(({ holder }) => holder !== undefined).length,
+  );
+  registry.gauge(
+    'highwater_lock_waiters',
+    'Clients waiting for the locks that this node coordinates.',
+    () => locks().reduce((sum, { waiters }) => sum + waiters.size, 0),
+  );
+  registry.counter(
+    'highwater_lock_grants_total',
+    'Locks granted by this node.',
+    () => counters.grants,
+  );
+  registry.counter(
+    'highwater_lock_expirations_total',
+    'Locks taken from a holder that did not renew them in time.',
+    () => counters.expirations,
+  );
+  registry.counter(
+    'highwater_lock_refused_writes_total',
+    'Batches refused because their guard was stale or missing.',
+    () => counters.refusedWrites,
+  );
+}

@@ -1,0 +1,51 @@
+/** Queue metrics. The leader of each partition exports them. */
+
+import type { ShareLeader } from '../queue/share-leader.ts';
+import { type ShareStats } from '../queue/share-leader.ts';
+import type { NodeView } from './node-view.ts';
+import type { MetricsRegistry } from './registry.ts';
+
+type Sample = readonly [labels: Record<string, string>, value: number];
+
+export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const from = (select: (stats: ShareStats, leader: ShareLeader) => Sample[]) => (): Sample[] =>
+    node.shareLeaders().flatMap((leader) => {
+      const stats = leader.stats();
+      const shared = {
+        queue: leader.queue.name,
+        topic: leader.ref.topic,
+        partition: String(leader.ref.partition),
+      };
+      return stats === undefined
+        ? []
+        : select(stats, leader).map(([labels, value]): Sample => [{ ...shared, ...labels }, value]);
+    });
+  registry.gauge(
+    'highwater_queue_records',
+    "A queue's unfinished records, by state: ready, in_flight or delayed.",
+    from(({ ready, inFlight, delayed }) => [
+      [{ state: 'ready' }, ready],
+      [{ state: 'in_flight' }, inFlight],
+      [{ state: 'delayed' }, delayed],
+    ]),
+  );
+  registry.gauge(
+    'highwater_queue_oldest_seconds',
+    "Age of a queue's first unfinished record. Keep it well below the topic's retention.",
+    from(({ oldestTimestampMs }) => [
+      [
+        {},
+        oldestTimestampMs === undefined
+          ? 0
+          : Math.max(0, node.clock.wall() - oldestTimestampMs) / 1_000,
+      ],
+    ]),
+  );
+  registry.counter(
+    'highwater_queue_events_total',
+    'Records of a queue, by event: delivered, accepted, retried, abandoned (the lock expired or the worker left), dead, or dropped (deleted while unfinished).',
+    from((_, { share }) =>
+      Object.entries<number>(share?.counters ?? {}).map(([event, count]) => [{ event }, count]),
+    ),
+  );
+}

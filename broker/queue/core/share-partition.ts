@@ -1,0 +1,542 @@
+/**
+ * One queue's progress through one partition, and every decision about delivery.
+ *
+ * ```text
+ * scan ─▶ blocked ─▶ delayed ─▶ ready or suspect ─▶ reserved ─▶ acquired ─▶ (staged) ─▶ finished
+ *                       ▲                                          │                       ▲
+ *                       └────── release, timeout or abort ─────────┴───────▶ dying ────────┘
+ * ```
+ *
+ * Changes take effect at once. The driver must commit `takeChanges` before it reveals any: before it
+ * confirms an acknowledgement, before it writes a dead letter, and between `reserve` and `acquire`.
+ *
+ * Invariants:
+ * 1. A record below the scan offset is finished unless it is in the table.
+ * 2. A record has at most one holder.
+ * 3. Of the records with one key hash, all but the first are blocked.
+ */
+import type {
+  Acknowledgement,
+  AcquiredRange,
+  RefusedRange,
+} from '../../../proto/model/delivery.ts';
+import type { ProducerId } from '../../../proto/model/ids.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
+import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
+import { Holders } from './holders.ts';
+import { blockOf, blockOffsets, RecordTable, type Row, Status } from './record-table.ts';
+
+export type DeliveryPolicy = Pick<
+  QueueSettings,
+  'attempts' | 'lockMs' | 'maxInFlight' | 'backoff' | 'deadLetter'
+>;
+
+/** Locks run on the monotonic clock. Due times outlive a leader, and so use the wall clock. */
+export interface Instant {
+  readonly nowMs: number;
+  readonly wallMs: number;
+}
+
+export interface ScannedRecord {
+  readonly offset: Offset;
+  /** 0 if the record has no delay. */
+  readonly dueMs: number;
+  /** 0 if the record needs no order. */
+  readonly keyHash: number;
+  readonly continuesBatch: boolean;
+}
+
+/** Consecutive unfinished records with the same durable state. */
+interface StoredRun {
+  readonly index: number;
+  count: number;
+  readonly attempts: number;
+  readonly abandonments: number;
+  readonly dueMs: number;
+  readonly keyHash: number;
+  readonly deadReason?: string | undefined;
+  readonly producer?: ProducerIdentity | undefined;
+}
+
+export interface StoredBlock {
+  readonly block: number;
+  readonly runs: readonly StoredRun[];
+}
+
+export interface Demand {
+  readonly memberId: string;
+  readonly maxRecords: number;
+  /** Lets the reservation exceed `maxRecords`, up to the end of a batch. */
+  readonly wholeBatches?: boolean | undefined;
+}
+
+export interface Acknowledger {
+  readonly memberId: string;
+  /** Stages the records until this producer's transaction ends. */
+  readonly transaction?: ProducerIdentity | undefined;
+  /** Applies none of a partition's acknowledgements if any is refused, as Kafka does. */
+  readonly atomic?: boolean | undefined;
+}
+
+export interface DyingRecord {
+  readonly offset: Offset;
+  readonly attempts: number;
+  readonly reason: string;
+}
+
+/** Unfinished records that were deleted from the log. Finished ones may lie between them. */
+export interface DroppedRecords {
+  readonly firstOffset: Offset;
+  readonly lastOffset: Offset;
+  readonly count: number;
+}
+
+/** Delivery pauses at this many unwritten dead letters, because each holds its reason in memory. */
+const maxDying = 10_000;
+/** One lost worker is routine, and isolating all its records would be slow. Two are a pattern. */
+const abandonmentsOfSuspect = 2;
+/** The cost of an entry in `#lastOfKey`. */
+const keyEntryBytes = 64;
+/** Locks are checked at most this often, because a check visits every acquired record. */
+const expiryIntervalMs = 10;
+const droppable: readonly Status[] = [Status.delayed, Status.ready, Status.suspect, Status.dying];
+
+export class SharePartition {
+  /** What has happened to records since this object was created. */
+  readonly counters = { delivered: 0, accepted: 0, retried: 0, abandoned: 0, dead: 0, dropped: 0 };
+  readonly #table = new RecordTable();
+  readonly #holders = new Holders();
+  readonly #lastOfKey = new Map<number, Offset>();
+  readonly #deadReasons = new Map<Offset, string>();
+  readonly #changedBlocks = new Set<number>();
+  #policy: DeliveryPolicy;
+  #time: Instant;
+  #scanOffset: Offset;
+  #nextDueMs = Number.POSITIVE_INFINITY;
+  #nextExpiryMs = Number.POSITIVE_INFINITY;
+
+  constructor(scanOffset: Offset, policy: DeliveryPolicy, time: Instant) {
+    this.#scanOffset = scanOffset;
+    this.#policy = policy;
+    this.#time = time;
+  }
+
+  /** The first offset that has not been examined. */
+  get scanOffset(): Offset {
+    return this.#scanOffset;
+  }
+
+  /** Every record below this offset is finished. */
+  get startOffset(): Offset {
+    const [first] = this.#table.below(this.#scanOffset);
+    return first?.offset ?? this.#scanOffset;
+  }
+
+  get counts(): Readonly<
+    Record<'ready' | 'suspects' | 'blocked' | 'delayed' | 'held' | 'dying', number>
+  > {
+    const table = this.#table;
+    return {
+      ready: table.count(Status.ready),
+      suspects: table.count(Status.suspect),
+      blocked: table.count(Status.blocked),
+      delayed: table.count(Status.delayed),
+      held:
+        table.count(Status.reserved) + table.count(Status.acquired) + table.count(Status.staged),
+      dying: table.count(Status.dying),
+    };
+  }
+
+  /** How many more records workers may hold. */
+  get capacity(): number {
+    const { held, dying } = this.counts;
+    return dying >= maxDying ? 0 : Math.max(0, this.#policy.maxInFlight - held);
+  }
+
+  /** Whether only the lack of a ready record would make `reserve` return nothing. */
+  get isStarved(): boolean {
+    return this.#table.count(Status.ready) === 0 && this.capacity > 0;
+  }
+
+  get memoryBytes(): number {
+    return this.#table.memoryBytes + this.#lastOfKey.size * keyEntryBytes;
+  }
+
+  get changedBlockCount(): number {
+    return this.#changedBlocks.size;
+  }
+
+  /** The monotonic time at which `advance` may next have work. */
+  get wakeAtMs(): number {
+    const { nowMs, wallMs } = this.#time;
+    return Math.min(this.#nextExpiryMs, nowMs + (this.#nextDueMs - wallMs));
+  }
+
+  /** Sets the time and policy for the calls that follow, and ends the locks and delays that are over. */
+  advance(time: Instant, policy = this.#policy): void {
+    this.#time = time;
+    this.#policy = policy;
+    if (time.nowMs >= this.#nextExpiryMs) this.#expireLocks();
+    if (time.wallMs >= this.#nextDueMs)
+      this.#nextDueMs = this.#table.visitDue(time.wallMs, (row) => this.#schedule(row, 0));
+  }
+
+  /** Adds the records up to `end`. Other offsets, such as markers and aborted records, are finished. */
+  scan(records: readonly ScannedRecord[], end: Offset): void {
+    for (const record of records) {
+      if (record.offset < this.#scanOffset) continue;
+      const row = this.#table.append(record.offset);
+      row.continuesBatch = record.continuesBatch;
+      this.#enqueue(row, record);
+      this.#markChanged(row.offset);
+    }
+    this.#skipTo(end);
+  }
+
+  /** Chooses ready records, in offset order. Pass each of them to `acquire`, `cancel` or `discard`. */
+  reserve({ memberId, maxRecords, wholeBatches }: Demand): Offset[] {
+    const { capacity } = this;
+    const offsets: Offset[] = [];
+    for (const row of this.#table.having(Status.ready)) {
+      const isWanted =
+        offsets.length < maxRecords ||
+        (wholeBatches && row.continuesBatch && offsets.at(-1) === row.offset - 1);
+      if (!isWanted || offsets.length >= capacity) break;
+      row.status = Status.reserved;
+      this.#holders.hold(row, memberId);
+      offsets.push(row.offset);
+    }
+    return offsets.sort((a, b) => a - b);
+  }
+
+  /** Like `reserve`, for one suspect. A worker never holds two, so a crash is blamed on the right one. */
+  reserveSuspect(memberId: string): Offset[] {
+    const [row] = this.#table.having(Status.suspect);
+    if (row === undefined || this.capacity === 0 || this.holdsSuspect(memberId)) return [];
+    row.status = Status.reserved;
+    this.#holders.hold(row, memberId).suspect = row.offset;
+    return [row.offset];
+  }
+
+  holdsSuspect(memberId: string): boolean {
+    return this.#holders.named(memberId)?.suspect !== undefined;
+  }
+
+  /** Counts an attempt and starts the lock. Until now, a slow disk or coordinator has cost neither. */
+  acquire(reserved: readonly Offset[]): AcquiredRange[] {
+    const ranges: { firstOffset: Offset; lastOffset: Offset; attempt: number }[] = [];
+    for (const row of this.#rows(reserved, Status.reserved)) {
+      row.status = Status.acquired;
+      this.#lock(row);
+      const attempt = ++row.attempts;
+      const last = ranges.at(-1);
+      if (last?.attempt === attempt && last.lastOffset + 1 === row.offset)
+        last.lastOffset = row.offset;
+      else ranges.push({ firstOffset: row.offset, lastOffset: row.offset, attempt });
+      this.counters.delivered++;
+    }
+    return ranges;
+  }
+
+  cancel(reserved: readonly Offset[]): void {
+    for (const row of this.#rows(reserved, Status.reserved)) this.#schedule(row, 0);
+  }
+
+  /** Finishes reserved records that compaction has removed since they were scanned. */
+  discard(reserved: readonly Offset[]): void {
+    for (const row of this.#rows(reserved, Status.reserved)) this.#finish(row);
+  }
+
+  /** Applies ascending, disjoint acknowledgements. Returns the records that the worker did not hold. */
+  acknowledge(sender: Acknowledger, acknowledgements: readonly Acknowledgement[]): RefusedRange[] {
+    const { memberId, transaction, atomic } = sender;
+    const worker = this.#holders.named(memberId);
+    const stager = transaction && this.#holders.named(transaction.producerId);
+    const refused: RefusedRange[] = [];
+    const valid = acknowledgements.map((ack) => {
+      const rows: Row[] = [];
+      for (let at = ack.firstOffset; at <= ack.lastOffset; at++) {
+        const row = this.#table.find(at);
+        const isHeld = row?.status === Status.acquired && row.holder === worker?.id;
+        const isAlreadyStaged = row !== undefined && row.holder === stager?.id;
+        if (isHeld && (!ack.attempt || ack.attempt === row.attempts)) rows.push(row);
+        else if (!isAlreadyStaged) this.#refuse(refused, at, row);
+      }
+      return { ack, rows };
+    });
+    if (atomic && refused.length > 0) return refused;
+    for (const { ack, rows } of valid)
+      for (const row of rows) {
+        if (transaction === undefined) this.#apply(row, ack);
+        else this.#stage(row, transaction);
+      }
+    return refused;
+  }
+
+  /** Ends the locks of a worker that has left. */
+  releaseWorker(memberId: string): void {
+    for (const row of this.#heldBy(memberId, Status.acquired))
+      this.#abandon(row, 'the worker left without acknowledging the record');
+  }
+
+  /** The transactions with staged records. Each is the same object until it ends. */
+  transactions(): ProducerIdentity[] {
+    return [...this.#holders.all()].flatMap(({ producer }) => producer ?? []);
+  }
+
+  endTransaction(producer: ProducerId, isCommit: boolean): void {
+    for (const row of this.#heldBy(producer, Status.staged)) {
+      if (isCommit) this.#accept(row);
+      else this.#fail(row, 'the transaction that acknowledged the record was aborted');
+    }
+  }
+
+  /** Up to `limit` records that need a dead letter, in offset order. */
+  dying(limit: number): DyingRecord[] {
+    const records: DyingRecord[] = [];
+    for (const [at, reason] of this.#deadReasons) {
+      if (records.length === limit) break;
+      records.push({ offset: at, reason, attempts: this.#table.find(at)?.attempts ?? 0 });
+    }
+    return records.sort((a, b) => a.offset - b.offset);
+  }
+
+  onDeadLettersWritten(offsets: readonly Offset[]): void {
+    for (const row of this.#rows(offsets, Status.dying)) this.#finishDead(row);
+  }
+
+  /** Gives up the records that the log no longer has. A worker may still finish those that it holds. */
+  dropBelow(logStart: Offset): DroppedRecords | undefined {
+    let firstOffset = this.#scanOffset;
+    let lastOffset = firstOffset;
+    let count = 0;
+    for (const row of this.#table.below(logStart)) {
+      if (!droppable.includes(row.status)) continue;
+      if (count++ === 0) firstOffset = row.offset;
+      lastOffset = row.offset;
+      this.#finish(row);
+    }
+    if (this.#scanOffset < logStart) {
+      count += logStart - this.#scanOffset;
+      lastOffset = offset(logStart - 1);
+      this.#skipTo(logStart);
+    }
+    this.counters.dropped += count;
+    return count === 0 ? undefined : { firstOffset, lastOffset, count };
+  }
+
+  /** The blocks whose durable state has changed since the last call. */
+  takeChanges(): StoredBlock[] {
+    const blocks = Array.from(this.#changedBlocks, (block) => {
+      this.#table.shrink(block);
+      return { block, runs: this.#runsOf(block) };
+    });
+    this.#changedBlocks.clear();
+    return blocks;
+  }
+
+  /**
+   * Loads a stored block; call it in ascending order. Records at or above the scan offset are
+   * forgotten: they come from an incomplete write, or were lost in an unclean election. So are those
+   * below the stored start, which come from an interrupted reset or a replica that missed a tombstone.
+   */
+  restore({ block, runs }: StoredBlock, startOffset: Offset): void {
+    for (const run of runs) {
+      const first = block * blockOffsets + run.index;
+      const from = Math.max(first, startOffset);
+      const end = Math.min(first + run.count, this.#scanOffset);
+      if (end - from < run.count) this.#changedBlocks.add(block);
+      for (let at = from; at < end; at++) {
+        const row = this.#table.append(at);
+        row.attempts = run.attempts;
+        row.abandonments = run.abandonments;
+        this.#enqueue(row, run);
+        if (run.producer !== undefined) this.#stage(row, run.producer);
+        if (run.deadReason !== undefined) this.#kill(row, run.deadReason);
+      }
+    }
+    this.#table.shrink(block);
+  }
+
+  /** Acquisitions are not stored. A failover ends them, and their attempts do not count. */
+  #runsOf(block: number): StoredRun[] {
+    const runs: StoredRun[] = [];
+    for (const row of this.#table.inBlock(block)) {
+      const { status } = row;
+      const run = {
+        index: row.offset % blockOffsets,
+        count: 1,
+        attempts: row.attempts - (status === Status.acquired ? 1 : 0),
+        abandonments: row.abandonments,
+        dueMs: status === Status.delayed || status === Status.blocked ? row.timeMs : 0,
+        keyHash: row.keyHash,
+        deadReason: status === Status.dying ? this.#deadReasons.get(row.offset) : undefined,
+        producer: status === Status.staged ? this.#holders.of(row)?.producer : undefined,
+      };
+      const last = runs.at(-1);
+      if (last !== undefined && continuesRun(last, run)) last.count++;
+      else runs.push(run);
+    }
+    return runs;
+  }
+
+  #enqueue(row: Row, { keyHash, dueMs }: Pick<ScannedRecord, 'keyHash' | 'dueMs'>): void {
+    if (keyHash === 0) return this.#schedule(row, dueMs);
+    const previous = this.#table.find(this.#lastOfKey.get(keyHash) ?? -1);
+    row.keyHash = keyHash;
+    this.#lastOfKey.set(keyHash, row.offset);
+    if (previous === undefined) return this.#schedule(row, dueMs);
+    previous.successor = row.offset;
+    row.timeMs = dueMs;
+    row.status = Status.blocked;
+  }
+
+  #schedule(row: Row, dueMs: number): void {
+    this.#holders.release(row);
+    if (dueMs > this.#time.wallMs) {
+      row.timeMs = dueMs;
+      row.status = Status.delayed;
+      this.#nextDueMs = Math.min(this.#nextDueMs, dueMs);
+      return;
+    }
+    const isLastChance = row.attempts + 1 >= this.#policy.attempts;
+    row.status =
+      row.abandonments >= (isLastChance ? 1 : abandonmentsOfSuspect)
+        ? Status.suspect
+        : Status.ready;
+  }
+
+  #apply(row: Row, { disposition, reason, delayMs }: Acknowledgement): void {
+    switch (disposition) {
+      case 'accept':
+        return this.#accept(row);
+      case 'release':
+        return this.#fail(row, reason || 'the worker released the record', delayMs);
+      case 'reject':
+        return this.#kill(row, reason || 'the worker rejected the record');
+      case 'renew':
+        return this.#lock(row);
+      case 'return':
+        row.attempts--;
+        return this.#schedule(row, 0);
+    }
+  }
+
+  #refuse(refused: RefusedRange[], at: Offset, row: Row | undefined): void {
+    const isFinished = row === undefined ? at < this.#scanOffset : row.status === Status.dying;
+    const code = isFinished ? 'RECORD_FINISHED' : 'RECORD_NOT_ACQUIRED';
+    const last = refused.at(-1);
+    if (last?.code === code && last.lastOffset + 1 === at)
+      refused[refused.length - 1] = { ...last, lastOffset: at };
+    else refused.push({ firstOffset: at, lastOffset: at, code });
+  }
+
+  #lock(row: Row): void {
+    row.timeMs = this.#time.nowMs + this.#policy.lockMs;
+    this.#nextExpiryMs = Math.min(this.#nextExpiryMs, row.timeMs);
+  }
+
+  #expireLocks(): void {
+    const { nowMs } = this.#time;
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const row of this.#table.having(Status.acquired)) {
+      if (row.timeMs > nowMs) nextMs = Math.min(nextMs, row.timeMs);
+      else this.#abandon(row, 'the lock expired before the worker acknowledged the record');
+    }
+    this.#nextExpiryMs = Math.max(nextMs, nowMs + expiryIntervalMs);
+  }
+
+  /** A record keeps its last attempt if another one may have killed the worker. It is then a suspect. */
+  #abandon(row: Row, reason: string): void {
+    const holder = this.#holders.of(row);
+    const mayBeBystander = holder?.hasHeldSeveral && holder.suspect !== row.offset;
+    if (mayBeBystander) row.attempts = Math.min(row.attempts, this.#policy.attempts - 1);
+    row.abandonments = Math.min(row.abandonments + 1, abandonmentsOfSuspect);
+    this.counters.abandoned++;
+    this.#fail(row, reason);
+  }
+
+  #fail(row: Row, reason: string, delayMs?: number): void {
+    const { attempts, backoff } = this.#policy;
+    if (row.attempts >= attempts) return this.#kill(row, reason);
+    const waitMs =
+      delayMs ?? Math.min(backoff.maxMs, backoff.minMs * 2 ** Math.max(0, row.attempts - 1));
+    this.#schedule(
+      row,
+      waitMs === 0 ? 0 : Math.min(Math.ceil(this.#time.wallMs + waitMs), Number.MAX_SAFE_INTEGER),
+    );
+    this.#markChanged(row.offset);
+    this.counters.retried++;
+  }
+
+  #stage(row: Row, { producerId, producerEpoch }: ProducerIdentity): void {
+    this.#holders.hold(row, producerId).producer ??= { producerId, producerEpoch };
+    row.status = Status.staged;
+    this.#markChanged(row.offset);
+  }
+
+  #kill(row: Row, reason: string): void {
+    if (this.#policy.deadLetter === undefined) return this.#finishDead(row);
+    this.#holders.release(row);
+    row.status = Status.dying;
+    this.#deadReasons.set(row.offset, reason);
+    this.#markChanged(row.offset);
+  }
+
+  #accept(row: Row): void {
+    this.counters.accepted++;
+    this.#finish(row);
+  }
+
+  #finishDead(row: Row): void {
+    this.counters.dead++;
+    this.#finish(row);
+  }
+
+  #finish(row: Row): void {
+    this.#holders.release(row);
+    if (row.status === Status.dying) this.#deadReasons.delete(row.offset);
+    row.status = Status.finished;
+    this.#markChanged(row.offset);
+    if (row.keyHash === 0) return;
+    const next = row.successor === 0 ? undefined : this.#table.find(row.successor);
+    if (next === undefined) this.#lastOfKey.delete(row.keyHash);
+    else this.#schedule(next, next.timeMs);
+  }
+
+  #skipTo(end: Offset): void {
+    if (end <= this.#scanOffset) return;
+    this.#markChanged(this.#scanOffset);
+    this.#scanOffset = end;
+  }
+
+  #markChanged(at: Offset): void {
+    this.#changedBlocks.add(blockOf(at));
+  }
+
+  #rows(offsets: readonly Offset[], status: Status): Row[] {
+    return offsets
+      .map((at) => this.#table.find(at))
+      .filter((row): row is Row => row?.status === status);
+  }
+
+  #heldBy(name: string | ProducerId, status: Status): Row[] {
+    const holder = this.#holders.named(name);
+    return holder === undefined
+      ? []
+      : [...this.#table.having(status)].filter((row) => row.holder === holder.id);
+  }
+}
+
+function continuesRun(run: StoredRun, next: StoredRun): boolean {
+  return (
+    run.index + run.count === next.index &&
+    run.attempts === next.attempts &&
+    run.abandonments === next.abandonments &&
+    run.dueMs === next.dueMs &&
+    run.keyHash === next.keyHash &&
+    run.deadReason === next.deadReason &&
+    run.producer === next.producer
+  );
+}

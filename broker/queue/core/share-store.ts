@@ -1,0 +1,215 @@
+/**
+ * The stored share partitions of one `__queues` partition, and the fencing of their writers.
+ *
+ * A leader opens a session before it reads the state. From then on, no write of an earlier session
+ * is applied. Writes are numbered, so a delayed copy cannot undo a later one. Blocks are opaque here.
+ */
+
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import {
+  type PartitionId,
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+} from '../../coordinator/group/core/group-state.ts';
+
+export interface ShareId extends PartitionId {
+  readonly queueId: string;
+}
+
+export interface SharePosition {
+  readonly startOffset: Offset;
+  readonly scanOffset: Offset;
+  /** The leader epoch of the record before `scanOffset`, or 0 if unknown. */
+  readonly scanEpoch: LeaderEpoch;
+  readonly deadCount: number;
+}
+
+export interface ShareHead {
+  readonly leaderEpoch: number;
+  readonly session: string;
+  readonly sequence: number;
+  /** A queue or topic that is missing from the metadata at this revision or later was deleted. */
+  readonly revision: number;
+  readonly position?: SharePosition | undefined;
+  /** How many partitions the topic had when the queue began to read it. */
+  readonly partitionCount: number;
+}
+
+/** An empty value deletes the block. */
+export interface EncodedBlock {
+  readonly block: number;
+  readonly value: Buffer;
+}
+
+export type QueueRecord =
+  | { readonly kind: 'head'; readonly share: string; readonly head: ShareHead | undefined }
+  | ({ readonly kind: 'block'; readonly share: string } & EncodedBlock)
+  | { readonly kind: 'no-op' };
+
+/** Both maps are keyed by `shareKey`. */
+export interface ShareStore {
+  readonly heads: Map<string, ShareHead>;
+  readonly blocks: Map<string, Map<number, Buffer>>;
+}
+
+interface SessionRequest {
+  readonly share: string;
+  readonly session: string;
+  readonly position?: SharePosition | undefined;
+}
+
+const maxPageBlocks = 1_000;
+const targetPageBytes = 512 * 1024;
+const beginning: SharePosition = {
+  startOffset: offset(0),
+  scanOffset: offset(0),
+  scanEpoch: leaderEpoch(0),
+  deadCount: 0,
+};
+
+export function shareKey({ queueId, topicId, partition }: ShareId): string {
+  return `${queueId}/${partitionKey(topicId, partition)}`;
+}
+
+export function parseShareKey(key: string): ShareId {
+  const slash = key.indexOf('/');
+  return {
+    queueId: key.slice(0, slash),
+    ...parsePartitionKey(key.slice(slash + 1) as PartitionKey),
+  };
+}
+
+export function replayQueueRecord(store: ShareStore, record: QueueRecord): void {
+  if (record.kind === 'no-op') return;
+  const { share } = record;
+  if (record.kind === 'head') {
+    if (record.head === undefined) store.heads.delete(share);
+    else store.heads.set(share, record.head);
+    return;
+  }
+  const blocks = store.blocks.get(share) ?? new Map<number, Buffer>();
+  if (record.value.length === 0) blocks.delete(record.block);
+  else blocks.set(record.block, copyUnpooled(record.value));
+  if (blocks.size === 0) store.blocks.delete(share);
+  else store.blocks.set(share, blocks);
+}
+
+/**
+ * Returns the head of a new session. The request's position applies only to a new share partition,
+ * and only if its partition existed when the queue began to read the topic. A later one is read in full.
+ */
+export function decideOpen(
+  store: ShareStore,
+  request: SessionRequest & Pick<ShareHead, 'leaderEpoch' | 'revision' | 'partitionCount'>,
+): ShareHead {
+  const { share, session, revision } = request;
+  const head = store.heads.get(share);
+  if (head !== undefined && request.leaderEpoch < head.leaderEpoch) throw fenced();
+  const id = parseShareKey(share);
+  const { partitionCount } = head ?? anyHeadOfTopic(store, id, request.partitionCount) ?? request;
+  return {
+    leaderEpoch: request.leaderEpoch,
+    session,
+    sequence: 0,
+    revision,
+    position: head?.position ?? (id.partition < partitionCount ? request.position : beginning),
+    partitionCount,
+  };
+}
+
+function anyHeadOfTopic(
+  store: ShareStore,
+  id: ShareId,
+  partitionCount: number,
+): ShareHead | undefined {
+  for (let index = 0; index < partitionCount; index++) {
+    const head = store.heads.get(shareKey({ ...id, partition: partitionNumber(index) }));
+    if (head !== undefined) return head;
+  }
+  return undefined;
+}
+
+/** A repeated write yields no records. */
+export function decideWrite(
+  store: ShareStore,
+  request: SessionRequest & { readonly sequence: number; readonly blocks: readonly EncodedBlock[] },
+): QueueRecord[] {
+  const head = headOfSession(store, request);
+  const { share, sequence, position = head.position } = request;
+  if (sequence <= head.sequence) return [];
+  // Only an unclean election in `__queues` loses a write. The leader must load what is left.
+  if (sequence > head.sequence + 1) throw fenced();
+  const stored = store.blocks.get(share);
+  const changed = request.blocks.filter(
+    ({ block, value }) => value.length > 0 || stored?.has(block),
+  );
+  return [
+    ...changed.map((block) => ({ kind: 'block', share, ...block }) as const),
+    { kind: 'head', share, head: { ...head, sequence, position } },
+  ];
+}
+
+/** Ends the session, and starts again at the request's position. Without one, deletes everything. */
+export function decideReplace(store: ShareStore, request: SessionRequest): QueueRecord[] {
+  const { share, position } = request;
+  const head = { ...headOfSession(store, request), session: '', position };
+  if (position === undefined) return shareRemoval(store, share);
+  // With the head first, an interrupted reset repeats records instead of skipping them.
+  return [{ kind: 'head', share, head }, ...blockRemovals(store, share)];
+}
+
+export function shareRemoval(store: ShareStore, share: string): QueueRecord[] {
+  return [...blockRemovals(store, share), { kind: 'head', share, head: undefined }];
+}
+
+export function readBlocks(
+  store: ShareStore,
+  request: SessionRequest & { readonly fromBlock: number },
+): EncodedBlock[] {
+  headOfSession(store, request);
+  const all = Array.from(store.blocks.get(request.share) ?? [], ([block, value]) => ({
+    block,
+    value,
+  }));
+  return takePage(
+    all.filter(({ block }) => block >= request.fromBlock).sort((a, b) => a.block - b.block),
+  );
+}
+
+/** Removes and returns as many leading blocks as one call may carry. */
+export function takePage(blocks: EncodedBlock[]): EncodedBlock[] {
+  let count = 0;
+  let bytes = 0;
+  for (const { value } of blocks) {
+    bytes += value.length;
+    if (++count === maxPageBlocks || bytes >= targetPageBytes) break;
+  }
+  return blocks.splice(0, count);
+}
+
+function blockRemovals(store: ShareStore, share: string): QueueRecord[] {
+  const value = Buffer.alloc(0);
+  return Array.from(store.blocks.get(share)?.keys() ?? [], (block) => ({
+    kind: 'block',
+    share,
+    block,
+    value,
+  }));
+}
+
+function headOfSession(store: ShareStore, { share, session }: SessionRequest): ShareHead {
+  const head = store.heads.get(share);
+  if (head === undefined || head.session !== session) throw fenced();
+  return head;
+}
+
+function fenced(): HighwaterError {
+  return new HighwaterError(
+    'QUEUE_STATE_FENCED',
+    "another leader or a reset has taken over the queue's state",
+  );
+}

@@ -1,0 +1,172 @@
+/** Copies dead records to a queue's dead-letter topic, with the headers that our consumers use. */
+
+import { topicNamed } from '../../proto/metadata/image.ts';
+import { totalLength } from '../../proto/model/buffer-retention.ts';
+import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
+import { type PartitionNumber, partitionNumber } from '../../proto/model/ids.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import { limits } from '../../proto/model/limits.ts';
+import type { Offset } from '../../proto/model/offset.ts';
+import type { QueueSettings } from '../../proto/model/queue-settings.ts';
+import type { RecordCursor } from '../../proto/records/record-cursor.ts';
+import { noTopicId } from '../api/hosted-partitions.ts';
+import type { PlainRecordsApi } from '../api/plain/plain-records-api.ts';
+import type { PlainRecord } from '../api/produce/produce-request.ts';
+import { failureToError, type RequestContext } from '../api/request.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
+import type { DyingRecord } from './core/share-partition.ts';
+import { queueCallTimeoutMs } from './methods.ts';
+import type { RecordSource } from './record-source.ts';
+import { maxExaminedHeaders } from './record-source.ts';
+
+export interface DeadLetterWriterOptions {
+  readonly metadata: MetadataSource;
+  readonly plain: PlainRecordsApi;
+}
+
+interface Origin {
+  /** The queue's name. */
+  readonly group: string;
+  readonly topic: string;
+  readonly partition: PartitionNumber;
+}
+
+/** The forms of one dead letter, best first. */
+type Letter = readonly [PlainRecord, ...PlainRecord[]];
+
+const maxWriteBytes = 256 * 1024;
+/** The topic refuses the record itself, so only another form of it can succeed. */
+const refusals: readonly ErrorCode[] = [
+  'RECORD_TOO_LARGE',
+  'MESSAGE_TOO_LARGE',
+  'INVALID_RECORD',
+  'INVALID_REQUEST',
+];
+
+export class DeadLetterWriter {
+  readonly #origin: Origin;
+  readonly #source: RecordSource;
+  readonly #newContext: () => RequestContext;
+  readonly #options: DeadLetterWriterOptions;
+
+  constructor(
+    origin: Origin,
+    source: RecordSource,
+    newContext: () => RequestContext,
+    options: DeadLetterWriterOptions,
+  ) {
+    this.#origin = origin;
+    this.#source = source;
+    this.#newContext = newContext;
+    this.#options = options;
+  }
+
+  /** Writes the first few letters with `acks=all`, and returns the offsets that need none any more. */
+  async write(
+    { topics, deadLetter: topic }: QueueSettings,
+    dying: readonly DyingRecord[],
+  ): Promise<Offset[]> {
+    const deaths = new Map(dying.map((record) => [record.offset, record]));
+    if (topic === undefined) return [...deaths.keys()];
+    // Workers can receive from any topic, but the copy was authorized only for the listed ones.
+    if (topics.length > 0 && !topics.includes(this.#origin.topic))
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `records of "${this.#origin.topic}" may not be copied to "${topic}"; add their topic to queue.topics`,
+      );
+    const { selected, found, missing } = await this.#source.select(
+      [...deaths.keys()],
+      maxWriteBytes,
+    );
+    const letters = selected.flatMap(({ batch, indexes }) =>
+      indexes.map((index) => {
+        const death = deaths.get(batch.offsetAt(index));
+        invariant(death !== undefined, 'only dying records were selected');
+        return buildLetter(batch.cursorAt(index), this.#origin, death);
+      }),
+    );
+    const isWritten =
+      letters.length > 1 &&
+      (await this.#append(
+        topic,
+        letters.map(([best]) => best),
+      ));
+    if (!isWritten) for (const letter of letters) await this.#appendAnyForm(topic, letter);
+    return [...found, ...missing];
+  }
+
+  async #appendAnyForm(topic: string, letter: Letter): Promise<void> {
+    for (const form of letter) if (await this.#append(topic, [form])) return;
+    throw new HighwaterError(
+      'INVALID_RECORD',
+      `topic "${topic}" refuses even an empty dead letter; raise its max.message.bytes`,
+    );
+  }
+
+  /** Returns false if the topic refuses these particular records. */
+  async #append(topic: string, records: readonly PlainRecord[]): Promise<boolean> {
+    const { metadata, plain } = this.#options;
+    // A decompressed record can be too large even to forward.
+    if (records.some((record) => payloadBytes(record) > limits.maxBatchBytes)) return false;
+    const partition = partitionNumber(
+      this.#origin.partition % (topicNamed(metadata.image, topic)?.partitions.size ?? 1),
+    );
+    const response = await plain.produce(this.#newContext(), {
+      requestId: 0,
+      acks: 'all',
+      timeoutMs: queueCallTimeoutMs,
+      partitions: [{ topicId: noTopicId, topic, partition, data: { records } }],
+      payload: Buffer.alloc(0),
+    });
+    const failure = response.partitions[0]?.failure;
+    if (failure === undefined) return true;
+    if (refusals.includes(failure.code)) return false;
+    throw failureToError(failure);
+  }
+}
+
+/**
+ * The record with its origin and reason; the record alone, which may almost fill the topic's size
+ * limit; and last a mere pointer to it. The original timestamp moves to a header, or retention could
+ * delete an old record immediately.
+ */
+function buildLetter(
+  cursor: RecordCursor,
+  origin: Origin,
+  { attempts, reason }: DyingRecord,
+): Letter {
+  const facts = {
+    ...origin,
+    offset: cursor.offset,
+    timestamp: cursor.timestamp,
+    attempts,
+    error: reason,
+  };
+  const headers = cursor
+    .headers(maxExaminedHeaders)
+    .filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix))
+    .map(({ key, value }) => ({ key, value: value ?? undefined }));
+  const record = { key: cursor.key() ?? undefined, value: cursor.value() ?? undefined, headers };
+  const pointer = {
+    key: Buffer.from(`${origin.topic}/${origin.partition}@${cursor.offset}`),
+    value: Buffer.alloc(0),
+    headers: toHeaders({ ...facts, omitted: true }),
+  };
+  return [{ ...record, headers: [...headers, ...toHeaders(facts)] }, record, pointer];
+}
+
+function toHeaders(facts: object): PlainRecord['headers'] {
+  return Object.entries(facts).map(([name, value]) => ({
+    key: deadLetterHeaderPrefix + name,
+    value: Buffer.from(String(value)),
+  }));
+}
+
+function payloadBytes({ key, value, headers }: PlainRecord): number {
+  return totalLength([
+    key ?? '',
+    value ?? '',
+    ...headers.flatMap((header) => [header.key, header.value ?? '']),
+  ]);
+}

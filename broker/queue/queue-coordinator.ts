@@ -1,0 +1,128 @@
+/** The queue coordinator: the coordinator runtime on `__queues`, keyed by queue ID. */
+
+import type { OpenShareRequest } from '../../proto/generated/highwater/queue/v1/records.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import {
+  type CoordinatorOptions,
+  CoordinatorRuntime,
+  internalTopic,
+} from '../coordinator/runtime/coordinator-runtime.ts';
+import { CoordinatorShard, type ShardOptions } from '../coordinator/runtime/coordinator-shard.ts';
+import {
+  decideOpen,
+  decideReplace,
+  decideWrite,
+  parseShareKey,
+  type QueueRecord,
+  readBlocks,
+  type ShareHead,
+  type ShareStore,
+  shareRemoval,
+} from './core/share-store.ts';
+import { shareStoreMethods } from './methods.ts';
+import { queueMachine } from './queue-machine.ts';
+
+export type QueueCoordinator = CoordinatorRuntime<QueueShard>;
+
+interface QueueCoordinatorOptions extends CoordinatorOptions {
+  readonly calls: BrokerCalls;
+  readonly random: Random;
+}
+
+/**
+ * Delivery pauses while a failover replays the log, so it must stay short: segments are small, and the
+ * tombstone that every block leaves behind is not kept for the usual day.
+ */
+const defaults = internalTopic(queuesTopic, 8, 4 * 1024 * 1024);
+const topic = {
+  ...defaults,
+  config: new Map([...defaults.config, ['delete.retention.ms', '60000']]),
+};
+
+export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueCoordinator {
+  const { calls, random, image } = options;
+  const runtime = new CoordinatorRuntime(
+    { topic, createShard: (shard) => new QueueShard(shard, image) },
+    options,
+  );
+  const shardOf = ({ share }: { readonly share: string }) =>
+    runtime.shardFor(parseShareKey(share).queueId);
+  calls.handle(shareStoreMethods.open, async (request) =>
+    shardOf(request).open(request, random.uuid()),
+  );
+  calls.handle(shareStoreMethods.read, async (request) => ({
+    blocks: await shardOf(request).read((store) => readBlocks(store, request)),
+  }));
+  calls.handle(shareStoreMethods.write, async (request) => {
+    await shardOf(request).change((store) => decideWrite(store, request));
+    return {};
+  });
+  calls.handle(shareStoreMethods.replace, async (request) => {
+    await shardOf(request).change((store) => decideReplace(store, request));
+    return {};
+  });
+  calls.handle(shareStoreMethods.list, async ({ queueId }) => ({
+    shares: await runtime
+      .shardFor(queueId)
+      .read(({ heads }) =>
+        [...heads]
+          .filter(([share]) => share.startsWith(`${queueId}/`))
+          .map(([share, { position }]) => ({ share, position })),
+      ),
+  }));
+  return runtime;
+}
+
+class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
+  readonly #image: () => MetadataImage;
+  /** The metadata revision up to which the state of deleted queues and topics has been removed. */
+  #collectedRevision: number | undefined;
+
+  constructor(options: ShardOptions, image: () => MetadataImage) {
+    super(queueMachine, options);
+    this.#image = image;
+  }
+
+  async open(request: OpenShareRequest, session: string): Promise<ShareHead> {
+    this.checkReady();
+    const head = decideOpen(this.state, { ...request, session });
+    // The leader may not know yet that the queue was deleted.
+    this.#collectedRevision = undefined;
+    await this.change(() => [{ kind: 'head', share: request.share, head }]);
+    return head;
+  }
+
+  read<Result>(select: (store: ShareStore) => Result): Promise<Result> {
+    return this.readCommitted(select);
+  }
+
+  change(decide: (store: ShareStore) => QueueRecord[]): Promise<void> {
+    this.checkReady();
+    this.writer.checkWritable();
+    this.writer.checkNotStalled();
+    return this.writeAndWait(decide(this.state));
+  }
+
+  tick(): void {
+    const image = this.#image();
+    if (image.revision === this.#collectedRevision) return;
+    const queueIds = new Set(Array.from(image.queues.values(), ({ queueId }) => queueId));
+    for (const [share, { revision }] of this.state.heads) {
+      const { queueId, topicId } = parseShareKey(share);
+      if (image.revision < revision || (queueIds.has(queueId) && image.topics.has(topicId)))
+        continue;
+      if (!this.writer.isWritable) return;
+      this.write(shareRemoval(this.state, share), () => undefined);
+    }
+    this.#collectedRevision = image.revision;
+  }
+
+  protected async prepare(): Promise<void> {}
+
+  protected onLoaded(): void {}
+
+  protected onClosed(): void {}
+}

@@ -1,0 +1,34 @@
+import {
+  QueueRecordKey,
+  ShareHeadValue,
+} from '../../proto/generated/highwater/queue/v1/records.ts';
+import type { StateMachine, StoredRecord } from '../coordinator/runtime/state-machine.ts';
+import { type QueueRecord, replayQueueRecord, type ShareStore } from './core/share-store.ts';
+
+/** The state and record format of `__queues`. */
+export const queueMachine: StateMachine<ShareStore, QueueRecord> = {
+  initialState: () => ({ heads: new Map(), blocks: new Map() }),
+  replay: replayQueueRecord,
+  encode,
+  decode,
+  // Blocks precede the head whose position depends on them.
+  isIndependent: () => true,
+  noOp: { kind: 'no-op' },
+};
+
+function encode(record: QueueRecord): StoredRecord {
+  const key = Buffer.concat(QueueRecordKey.encode({ share: '', block: 0, ...record }));
+  if (record.kind === 'block' && record.value.length > 0) return { key, value: record.value };
+  if (record.kind === 'head' && record.head !== undefined)
+    return { key, value: Buffer.concat(ShareHeadValue.encode(record.head)) };
+  return { key, value: null };
+}
+
+function decode(key: Buffer | null, value: Buffer | null): QueueRecord | undefined {
+  if (key === null) return undefined;
+  const { kind, share, block } = QueueRecordKey.decode(key);
+  if (kind === 'block') return { kind, share, block, value: value ?? Buffer.alloc(0) };
+  if (kind === 'head')
+    return { kind, share, head: value === null ? undefined : ShareHeadValue.decode(value) };
+  return kind === 'no-op' ? { kind } : undefined;
+}

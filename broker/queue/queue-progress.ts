@@ -1,0 +1,163 @@
+/** Inspects and moves a queue's position in its partitions, from any broker. The caller authorizes. */
+
+import { topicNamed } from '../../proto/metadata/image.ts';
+import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import { requireQueue } from '../api/queue/queue-metadata.ts';
+import { errorToFailure, type Failure, failureToError } from '../api/request.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
+import type { PartitionId } from '../coordinator/group/core/group-state.ts';
+import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
+import { queueCallTimeoutMs, shareLeaderMethods, shareStoreMethods } from './methods.ts';
+import type { ShareLeader } from './share-leader.ts';
+import { type ShareStats } from './share-leader.ts';
+import type { ShareLeaders } from './share-leaders.ts';
+
+export interface QueuePartitionStats extends PartitionId, ShareStats {
+  /** Set if the leader did not respond. Only `startOffset` and `dead` are known then. */
+  readonly failure?: Failure;
+}
+
+interface QueueProgressOptions {
+  readonly calls: BrokerCalls;
+  readonly metadata: MetadataSource;
+  readonly shareLeaders: ShareLeaders;
+}
+
+const concurrency = 32;
+/** A change may have to wait for `__queues` to be created. */
+const changeTimeout = { timeoutMs: 3 * queueCallTimeoutMs };
+const readTimeout = { timeoutMs: queueCallTimeoutMs };
+
+export class QueueProgress {
+  readonly #options: QueueProgressOptions;
+
+  constructor(options: QueueProgressOptions) {
+    this.#options = options;
+    options.calls.handle(shareLeaderMethods.describe, ({ share }) =>
+      this.#withLeader(share, async (leader) => {
+        // The counts are most needed when the log cannot be read.
+        await leader.measureAge().catch(() => undefined);
+        const stats = leader.stats();
+        invariant(stats !== undefined, 'a loaded share partition has statistics');
+        return stats;
+      }),
+    );
+    options.calls.handle(shareLeaderMethods.reset, (request) =>
+      this.#withLeader(request.share, (leader) => leader.reset(request.offset).then(() => ({}))),
+    );
+  }
+
+  /** Fixes where the queue starts in partitions that it has not read yet. The first receive would too. */
+  async initialize(queue: string, partitions: readonly PartitionId[]): Promise<void> {
+    await forEachConcurrent(partitions, concurrency, async (partition) => {
+      await this.#options.calls.toLeader(
+        partition,
+        shareLeaderMethods.describe,
+        { share: this.#keyOf(queue, partition) },
+        changeTimeout,
+      );
+    });
+  }
+
+  /** Describes every partition in which the queue has a position. */
+  async describe(queue: string): Promise<QueuePartitionStats[]> {
+    const { calls, metadata } = this.#options;
+    const results: QueuePartitionStats[] = [];
+    await forEachConcurrent(
+      [...(await this.#list(queue)).entries()],
+      concurrency,
+      async ([index, { id, share, position }]) => {
+        const { topicId, partition } = id;
+        const hasLeader =
+          metadata.image.topics.get(topicId)?.partitions.get(partition)?.leader !== undefined;
+        const stats = await calls
+          .toLeader(
+            id,
+            shareLeaderMethods.describe,
+            { share },
+            hasLeader ? readTimeout : { timeoutMs: 0 },
+          )
+          .catch((caught: unknown) => ({
+            ...storedStats(position),
+            failure: errorToFailure(caught),
+          }));
+        results[index] = { topicId, partition, ...stats };
+      },
+    );
+    return results;
+  }
+
+  /** Forgets the partition's state, and starts again at an offset. */
+  async reset(queue: string, partition: PartitionId, start: Offset): Promise<void> {
+    await this.#options.calls.toLeader(
+      partition,
+      shareLeaderMethods.reset,
+      { share: this.#keyOf(queue, partition), offset: start },
+      changeTimeout,
+    );
+  }
+
+  /** Forgets the queue's state in a topic. That of a deleted queue or topic goes by itself. */
+  async delete(queue: string, topicId: TopicId): Promise<void> {
+    const shares = (await this.#list(queue)).filter(({ id }) => id.topicId === topicId);
+    await forEachConcurrent(shares, concurrency, async ({ id, share }) => {
+      await this.#options.calls.toLeader(id, shareLeaderMethods.reset, { share }, changeTimeout);
+    });
+  }
+
+  async #list(queue: string) {
+    const { calls, metadata } = this.#options;
+    const { queueId } = requireQueue(metadata.image, queue);
+    if (topicNamed(metadata.image, queuesTopic) === undefined) return [];
+    const { shares } = await calls.toCoordinator(
+      queuesTopic,
+      queueId,
+      shareStoreMethods.list,
+      { queueId },
+      readTimeout,
+    );
+    return shares
+      .map((listing) => ({ ...listing, id: parseShareKey(listing.share) }))
+      .filter(({ id }) => metadata.image.topics.has(id.topicId))
+      .sort((a, b) => a.id.partition - b.id.partition);
+  }
+
+  #keyOf(queue: string, partition: PartitionId): string {
+    return shareKey({
+      ...partition,
+      queueId: requireQueue(this.#options.metadata.image, queue).queueId,
+    });
+  }
+
+  async #withLeader<Result>(
+    share: string,
+    use: (leader: ShareLeader) => Promise<Result>,
+  ): Promise<Result> {
+    const { shareLeaders } = this.#options;
+    const leader = shareLeaders.openByKey(share);
+    try {
+      await leader.loaded();
+      return await use(leader);
+    } catch (caught) {
+      throw failureToError(shareLeaders.explain(leader, caught));
+    }
+  }
+}
+
+function storedStats(position: SharePosition | undefined): ShareStats {
+  const { startOffset = offset(0), deadCount = 0 } = position ?? {};
+  return {
+    leaderEpoch: leaderEpoch(0),
+    startOffset,
+    endOffset: startOffset,
+    ready: 0,
+    inFlight: 0,
+    delayed: 0,
+    dead: deadCount,
+  };
+}

@@ -1,0 +1,251 @@
+/**
+ * Reads a share partition's records through the ordinary fetch path, which hides markers and aborted
+ * records and reaches tiered storage. Recent reads are cached, so a batch is normally decompressed
+ * once, when it is scanned, however many workers share it.
+ */
+
+import { retainedBytes } from '../../proto/model/buffer-retention.ts';
+import { deliverAtHeader } from '../../proto/model/delivery.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { limits } from '../../proto/model/limits.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import type { QueueSettings } from '../../proto/model/queue-settings.ts';
+import { batchHeaders } from '../../proto/records/batch-header.ts';
+import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
+import type { RecordCursor } from '../../proto/records/record-cursor.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import type { FetchApi } from '../api/fetch/fetch-api.ts';
+import type { PartitionRef } from '../api/hosted-partitions.ts';
+import type { BatchInspector } from '../api/inspect/batch-inspector.ts';
+import { failureToError, type RequestContext } from '../api/request.ts';
+import type { ScannedRecord } from './core/share-partition.ts';
+import { IndexedBatch } from './indexed-batch.ts';
+import { queueCallTimeoutMs } from './methods.ts';
+
+export interface RecordSourceOptions {
+  readonly clock: Clock;
+  readonly fetch: FetchApi;
+  readonly inspector: BatchInspector;
+  readonly cache: ChunkCache;
+}
+
+/** The result of one read: every record from `from` up to, but not including, `end`. */
+interface Chunk {
+  readonly from: Offset;
+  readonly end: Offset;
+  readonly batches: readonly IndexedBatch[];
+  readonly memoryBytes: number;
+}
+
+/** Some records of one batch. */
+interface SelectedRecords {
+  readonly batch: IndexedBatch;
+  readonly indexes: number[];
+}
+
+interface RecordSelection {
+  readonly selected: SelectedRecords[];
+  readonly found: Offset[];
+  /** Offsets whose records were removed by compaction. */
+  readonly missing: Offset[];
+}
+
+const KiB = 1024;
+const maxReadBytes = 256 * KiB;
+/** Retries and delayed records are scattered, so most of a large read would be wasted. */
+const minReadBytes = 4 * KiB;
+/** A read opens no further batch once it has decompressed this much. */
+const maxExtraBytes = 1024 * KiB;
+const maxCacheBytes = 64 * 1024 * KiB;
+/** Keeps the linear search short. */
+const maxChunksPerSource = 64;
+const maxScannedRecords = 16_384;
+/** Only this many of a record's headers are examined. */
+export const maxExaminedHeaders = 1_000;
+
+/** The chunks of all share partitions on this broker. The oldest go first. */
+export class ChunkCache {
+  readonly #owners = new Map<Chunk, Set<Chunk>>();
+  #bytes = 0;
+
+  add(chunk: Chunk, owner: Set<Chunk>): void {
+    const [ownOldest] = owner;
+    if (ownOldest !== undefined && owner.size >= maxChunksPerSource) this.remove(ownOldest);
+    for (const oldest of this.#owners.keys()) {
+      if (this.#bytes + chunk.memoryBytes <= maxCacheBytes) break;
+      this.remove(oldest);
+    }
+    owner.add(chunk);
+    this.#owners.set(chunk, owner);
+    this.#bytes += chunk.memoryBytes;
+  }
+
+  remove(chunk: Chunk): void {
+    this.#owners.get(chunk)?.delete(chunk);
+    if (this.#owners.delete(chunk)) this.#bytes -= chunk.memoryBytes;
+  }
+}
+
+export class RecordSource {
+  readonly #partition: PartitionRef;
+  readonly #newContext: () => RequestContext;
+  readonly #options: RecordSourceOptions;
+  readonly #chunks = new Set<Chunk>();
+  /** Workers that miss the same batch wait for one read of it. */
+  readonly #reads = new Semaphore(1);
+  #recordBytes = KiB;
+
+  constructor(
+    partition: PartitionRef,
+    newContext: () => RequestContext,
+    options: RecordSourceOptions,
+  ) {
+    this.#partition = partition;
+    this.#newContext = newContext;
+    this.#options = options;
+  }
+
+  /** The mean size of the records in the last scan. */
+  get recordBytes(): number {
+    return this.#recordBytes;
+  }
+
+  /** Examines some records from an offset below the last stable offset. */
+  async scan(
+    from: Offset,
+    { delays, order }: Pick<QueueSettings, 'delays' | 'order'>,
+  ): Promise<{ readonly records: ScannedRecord[]; readonly end: Offset }> {
+    const { batches, end } = await this.#chunkAt(from, maxReadBytes);
+    const records: ScannedRecord[] = [];
+    let bytes = 0;
+    for (const batch of batches) {
+      const first = batch.indexFrom(from);
+      const cursor = delays || order === 'key' ? batch.cursorAt(first) : undefined;
+      for (let index = first; index < batch.header.recordCount; index++, cursor?.next()) {
+        if (records.length === maxScannedRecords) return { records, end: batch.offsetAt(index) };
+        records.push({
+          offset: batch.offsetAt(index),
+          dueMs: cursor && delays ? readDueMs(cursor) : 0,
+          keyHash: cursor && order === 'key' ? hashKey(cursor.key()) : 0,
+          continuesBatch: index > 0,
+        });
+        bytes += batch.bytesAt(index);
+        this.#recordBytes = bytes / records.length;
+      }
+    }
+    return { records, end };
+  }
+
+  /** Finds the records at ascending offsets. Stops before it exceeds `maxBytes`, but finds at least one. */
+  async select(offsets: readonly Offset[], maxBytes: number): Promise<RecordSelection> {
+    const { selected, found, missing }: RecordSelection = { selected: [], found: [], missing: [] };
+    let chunk: Chunk | undefined;
+    let batch: IndexedBatch | undefined;
+    let bytes = 0;
+    let heldBytes = 0;
+    for (const at of offsets) {
+      if (chunk === undefined || at >= chunk.end) {
+        // Each scattered record retains a whole chunk until the response is built.
+        if (heldBytes > limits.maxBatchBytes) break;
+        chunk = await this.#chunkAt(at, this.#readBytes(offsets, found.length + missing.length));
+        heldBytes += chunk.memoryBytes;
+      }
+      if (batch === undefined || at > batch.header.lastOffset)
+        batch = chunk.batches.find(({ header }) => at <= header.lastOffset);
+      const index = batch?.indexFrom(at) ?? 0;
+      if (batch?.offsetAt(index) !== at) {
+        missing.push(at);
+        continue;
+      }
+      const last = selected.at(-1);
+      bytes += batch.bytesAt(index) + (last?.batch === batch ? 0 : batchHeaderBytes);
+      if (bytes > maxBytes && found.length > 0) break;
+      if (last?.batch === batch) last.indexes.push(index);
+      else selected.push({ batch, indexes: [index] });
+      found.push(at);
+    }
+    return { selected, found, missing };
+  }
+
+  /** The timestamp of the first record in a short read from an offset. */
+  async timestampFrom(at: Offset): Promise<number | undefined> {
+    const { batches } = await this.#chunkAt(at, minReadBytes);
+    const batch = batches.find((each) => each.indexFrom(at) < each.header.recordCount);
+    return batch?.cursorAt(batch.indexFrom(at)).timestamp;
+  }
+
+  /** Drops the cached records below an offset. */
+  forgetBelow(end: number): void {
+    for (const chunk of this.#chunks) if (chunk.end <= end) this.#options.cache.remove(chunk);
+  }
+
+  /** Estimates the bytes that cover the offsets from `position` on, as far as one read reaches. */
+  #readBytes(offsets: readonly Offset[], position: number): number {
+    const from = offsets[position] ?? 0;
+    const bytesUpTo = (at: number): number =>
+      Math.ceil((at - from) * (this.#recordBytes + batchHeaderBytes));
+    return minReadBytes + bytesUpTo(offsets.findLast((at) => bytesUpTo(at) < maxReadBytes) ?? from);
+  }
+
+  async #chunkAt(at: Offset, maxBytes: number): Promise<Chunk> {
+    const cached = () => [...this.#chunks].find(({ from, end }) => from <= at && at < end);
+    return cached() ?? this.#reads.run(async () => cached() ?? this.#read(at, maxBytes));
+  }
+
+  async #read(at: Offset, maxBytes: number): Promise<Chunk> {
+    const context = this.#newContext();
+    const buffers = await this.#fetch(context, at, maxBytes);
+    const batches: IndexedBatch[] = [];
+    let [from, end, extraBytes] = [at, at, 0];
+    for (const buffer of buffers)
+      for (const header of batchHeaders(buffer)) {
+        if (extraBytes >= maxExtraBytes) break;
+        if (header.baseOffset < from) from = header.baseOffset;
+        end = offset(header.lastOffset + 1);
+        if (header.recordCount === 0) continue;
+        const batch = await IndexedBatch.open(buffer, header, this.#options);
+        batches.push(batch);
+        extraBytes += batch.extraBytes;
+      }
+    context.signal.throwIfAborted();
+    if (end <= at)
+      throw new HighwaterError('OFFSET_NOT_AVAILABLE', `offset ${at} cannot be read yet`);
+    const chunk = { from, end, batches, memoryBytes: retainedBytes(buffers) + extraBytes };
+    this.#options.cache.add(chunk, this.#chunks);
+    return chunk;
+  }
+
+  async #fetch(context: RequestContext, at: Offset, maxBytes: number): Promise<readonly Buffer[]> {
+    const [data] = await this.#options.fetch.fetch(context, {
+      partitions: [{ ...this.#partition, offset: at, maxBytes }],
+      level: 'leader',
+      onDenied: 'fail-partition',
+      minBytes: 1,
+      maxBytes,
+      maxWaitMs: queueCallTimeoutMs,
+      maxResponseBytes: limits.maxRpcMessageBytes,
+    });
+    if (data?.failure !== undefined && data.batchBytes === 0) throw failureToError(data.failure);
+    return data?.batches ?? [];
+  }
+}
+
+/** A malformed header means no delay, because the record could never be delivered otherwise. */
+function readDueMs(cursor: RecordCursor): number {
+  const header = cursor.headers(maxExaminedHeaders).findLast(({ key }) => key === deliverAtHeader);
+  const text = header?.value?.toString('latin1', 0, 17) ?? '';
+  return /^\d{1,16}$/.test(text) ? Math.min(Number(text), Number.MAX_SAFE_INTEGER) : 0;
+}
+
+/**
+ * A positive 52-bit hash, or 0 without a key. Keys that collide merely wait for each other. Hashes are
+ * stored, so this function can never change.
+ */
+function hashKey(key: Buffer | null): number {
+  if (key === null) return 0;
+  let fnv = 0x811c9dc5;
+  for (const byte of key) fnv = Math.imul(fnv ^ byte, 0x01000193);
+  return 1 + (fnv >>> 12) * 2 ** 32 + crc32c(key);
+}

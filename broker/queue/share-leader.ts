@@ -1,0 +1,457 @@
+/**
+ * Drives one `SharePartition` on the partition's leader, for one session with the queue's coordinator.
+ *
+ * Every event schedules a step, which offers ready records to waiting workers and starts three
+ * background tasks as needed: scanning the log, writing dead letters, and storing the state. One
+ * state write is in flight at a time, and carries everything that changed during the previous one.
+ */
+
+import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import type { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import { type BudgetAccount } from '../../proto/runtime/memory-budget.ts';
+import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { waitUntil } from '../../proto/runtime/wait-until.ts';
+import { forwardingBroker } from '../api/admission.ts';
+import type { OffsetsApi } from '../api/fetch/offsets-api.ts';
+import type { HostedPartition, PartitionRef } from '../api/hosted-partitions.ts';
+import { failureToError, type RequestContext } from '../api/request.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import type { Leadership, Partition } from '../replication/partition.ts';
+import { type DroppedRecords, type Instant, SharePartition } from './core/share-partition.ts';
+import type { ShareId, SharePosition } from './core/share-store.ts';
+import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letters.ts';
+import { queueCallTimeoutMs } from './methods.ts';
+import type { QueueCoordinator } from './queue-coordinator.ts';
+import { RecordSource, type RecordSourceOptions } from './record-source.ts';
+import { ShareSession } from './share-session.ts';
+
+export interface ShareLeaderOptions extends RecordSourceOptions, DeadLetterWriterOptions {
+  readonly calls: BrokerCalls;
+  readonly offsets: OffsetsApi;
+  readonly queueCoordinator: QueueCoordinator;
+  /** The memory of all share partitions on this broker. */
+  readonly memory: MemoryBudget;
+  readonly onDropped: (leader: ShareLeader, dropped: DroppedRecords) => void;
+  readonly onTaskFailed: (leader: ShareLeader, task: ShareTask, error: HighwaterError) => void;
+}
+
+export interface ShareStats {
+  readonly leaderEpoch: LeaderEpoch;
+  /** Every record below this offset is finished. */
+  readonly startOffset: Offset;
+  /** The last stable offset. */
+  readonly endOffset: Offset;
+  /** Includes offsets that have not been scanned, and records that wait for their key. */
+  readonly ready: number;
+  /** Held by a worker or a transaction, or on the way to the dead-letter topic. */
+  readonly inFlight: number;
+  readonly delayed: number;
+  /** The total since the last reset. */
+  readonly dead: number;
+  /** The timestamp of the first unfinished record. */
+  readonly oldestTimestampMs?: number | undefined;
+}
+
+export type ShareTask = 'scan' | 'dead-letters' | 'store' | 'age';
+
+const MiB = 1024 * 1024;
+/** Scanning pauses here, at about 3.8 million waiting records, or 1.3 million with distinct keys. */
+const maxMemoryBytes = 128 * MiB;
+/** A share partition may use this much even while others have filled the broker's budget. */
+const guaranteedMemoryBytes = MiB / 16;
+const readAheadRecords = 4_096;
+const readAheadBytes = 4 * MiB;
+/** Scanning waits for the coordinator beyond this, which keeps state writes short. */
+const maxUnstoredBlocks = 64;
+const deadLettersPerWrite = 500;
+/** Longer timers overflow. `retry` runs a step more often anyway. */
+const maxTimerMs = 60_000;
+
+export class ShareLeader {
+  readonly id: ShareId;
+  readonly ref: PartitionRef;
+  readonly source: RecordSource;
+  readonly #replica: Partition;
+  readonly #leadership: Leadership;
+  readonly #options: ShareLeaderOptions;
+  readonly #closed = new AbortController();
+  readonly #session: ShareSession;
+  readonly #deadLetters: DeadLetterWriter;
+  readonly #memory: BudgetAccount;
+  readonly #timer: DeadlineTimer;
+  readonly #scheduleStep: () => void;
+  /** A failed task rests until `retry`. */
+  readonly #tasks = new Map<ShareTask, 'running' | HighwaterError>();
+  /** Waiting receives, longest first. */
+  readonly #receivers = new Set<() => void>();
+  /** Woken by the load, each commit and `close`. */
+  readonly #waiters = new Set<() => void>();
+  readonly #writes = { wanted: 0, started: 0, committed: 0 };
+  #queue: QueueImage;
+  #share: SharePartition | undefined;
+  #storedDeadCount = 0;
+  #oldest: { readonly offset: Offset; readonly timestampMs: number | undefined } | undefined;
+  #unwatchReplica: (() => void) | undefined;
+
+  constructor(
+    queue: QueueImage,
+    { topic, replica }: HostedPartition,
+    leadership: Leadership,
+    options: ShareLeaderOptions,
+  ) {
+    const { topicId, partition } = replica;
+    const newContext = () => this.#newContext();
+    this.id = { queueId: queue.queueId, topicId, partition };
+    this.ref = { topicId, topic: topic.name, partition };
+    this.source = new RecordSource(this.ref, newContext, options);
+    this.#queue = queue;
+    this.#replica = replica;
+    this.#leadership = leadership;
+    this.#options = options;
+    this.#session = new ShareSession(options.calls, this.id, this.#closed.signal);
+    this.#deadLetters = new DeadLetterWriter(
+      { group: queue.name, topic: topic.name, partition },
+      this.source,
+      newContext,
+      options,
+    );
+    this.#memory = options.memory.open(queue.queueId);
+    this.#scheduleStep = oncePerTick(options.clock, () => this.#step());
+    this.#timer = new DeadlineTimer(options.clock, this.#scheduleStep);
+    this.#load().catch((caught: unknown) => this.close(HighwaterError.from(caught)));
+  }
+
+  get queue(): QueueImage {
+    return this.#queue;
+  }
+
+  get isClosed(): boolean {
+    return this.#closed.signal.aborted;
+  }
+
+  /** The state once it has loaded, for reading only. */
+  get share(): Pick<SharePartition, 'counters' | 'transactions' | 'holdsSuspect'> | undefined {
+    return this.#share;
+  }
+
+  /** Why workers should stop waiting for this partition. */
+  get failure(): HighwaterError | undefined {
+    if (this.isClosed) return HighwaterError.from(this.#closed.signal.reason);
+    const scan = this.#tasks.get('scan');
+    return scan === 'running' ? undefined : scan;
+  }
+
+  /** Whether a worker could reserve a record of this kind. */
+  offers(kind: 'ready' | 'suspects'): boolean {
+    const share = this.#share;
+    return share !== undefined && !this.isClosed && share.counts[kind] > 0 && share.capacity > 0;
+  }
+
+  /** Whether so many records wait that later ones must stay in the log. */
+  get isFull(): boolean {
+    return (
+      this.#memory.used >= (this.#options.memory.isFull ? guaranteedMemoryBytes : maxMemoryBytes)
+    );
+  }
+
+  /** Whether records may be ready that this leader has not found yet. */
+  get isCatchingUp(): boolean {
+    return (
+      this.#share === undefined ||
+      (this.#share.isStarved && this.#share.scanOffset < this.#replica.lastStableOffset)
+    );
+  }
+
+  /** Changes the loaded state. Call `commit` before revealing the result. */
+  update<Result>(change: (share: SharePartition) => Result): Result {
+    this.#closed.signal.throwIfAborted();
+    if (this.#share === undefined)
+      throw new HighwaterError('LEADER_NOT_AVAILABLE', "the queue's state is still loading");
+    this.#advance(this.#share);
+    this.#scheduleStep();
+    return change(this.#share);
+  }
+
+  /**
+   * Resolves once a state write that starts after this call is committed. Even if nothing has changed,
+   * that proves that no successor had taken over at the time of the call.
+   */
+  async commit(): Promise<void> {
+    const writes = this.#writes;
+    const number = writes.started + 1;
+    writes.wanted = number;
+    this.#scheduleStep();
+    await this.#waitFor(() => writes.committed >= number);
+  }
+
+  loaded(): Promise<void> {
+    return this.#waitFor(() => this.#share !== undefined);
+  }
+
+  /** Calls `offer` whenever there are records or a failure. Returns a function that unsubscribes. */
+  watch(offer: () => void): () => void {
+    this.#receivers.add(offer);
+    if (this.isCatchingUp) this.#scheduleStep();
+    return () => this.#receivers.delete(offer);
+  }
+
+  /** Undefined while loading. */
+  stats(): ShareStats | undefined {
+    if (this.#share === undefined) return undefined;
+    const { startOffset, scanOffset, deadCount } = this.#position(this.#share);
+    const { ready, suspects, blocked, delayed, held, dying } = this.#share.counts;
+    const endOffset = this.#replica.lastStableOffset;
+    return {
+      leaderEpoch: this.#leadership.epoch,
+      startOffset,
+      endOffset,
+      ready: ready + suspects + blocked + Math.max(0, endOffset - scanOffset),
+      inFlight: held + dying,
+      delayed,
+      dead: deadCount,
+      oldestTimestampMs: startOffset < endOffset ? this.#oldest?.timestampMs : undefined,
+    };
+  }
+
+  /** Looks up the timestamp of the first unfinished record, for `stats`. */
+  async measureAge(): Promise<void> {
+    const start = this.#share?.startOffset;
+    if (start === undefined || start === this.#oldest?.offset) return;
+    const isReadable =
+      start >= this.#replica.logStartOffset && start < this.#replica.lastStableOffset;
+    this.#oldest = isReadable
+      ? { offset: start, timestampMs: await this.source.timestampFrom(start) }
+      : undefined;
+  }
+
+  /** Discards the state and starts again at an offset. Without one, deletes the state. */
+  async reset(start: Offset | undefined): Promise<void> {
+    await this.loaded();
+    try {
+      await this.#session.replace(start === undefined ? undefined : this.#positionAt(start));
+    } finally {
+      this.close(new HighwaterError('LEADER_NOT_AVAILABLE', 'the queue was reset'));
+    }
+  }
+
+  /** Called periodically. Restarts failed tasks, and notices retention and jumps of the wall clock. */
+  retry(): void {
+    for (const [task, state] of this.#tasks) if (state !== 'running') this.#tasks.delete(task);
+    this.#start('age', () => this.measureAge());
+    this.#scheduleStep();
+  }
+
+  /** Follows the queue's settings, and closes if the queue or this broker's leadership has ended. */
+  refresh(): void {
+    const queue = this.#options.metadata.image.queues.get(this.#queue.name);
+    if (queue?.queueId === this.id.queueId) this.#queue = queue;
+    else this.close(new HighwaterError('UNKNOWN_QUEUE', `queue "${this.#queue.name}" was deleted`));
+    if (this.#replica.leadership !== this.#leadership)
+      this.close(new HighwaterError('NOT_LEADER', 'this broker no longer leads the partition'));
+  }
+
+  close(reason: HighwaterError): void {
+    if (this.isClosed) return;
+    this.#closed.abort(reason);
+    this.#timer.cancel();
+    this.#unwatchReplica?.();
+    this.#memory.close();
+    this.source.forgetBelow(Number.POSITIVE_INFINITY);
+    for (const wake of [...this.#waiters, ...this.#receivers]) wake();
+  }
+
+  async #load(): Promise<void> {
+    const { clock, metadata, queueCoordinator } = this.#options;
+    const initial = this.#positionAt(await this.#initialOffset());
+    // Creates `__queues` on first use.
+    if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinator.findAll();
+    const stored = await this.#session.open({
+      leaderEpoch: this.#leadership.epoch,
+      revision: metadata.image.revision,
+      position: initial,
+      partitionCount: metadata.image.topics.get(this.id.topicId)?.partitions.size ?? 0,
+    });
+    // After an unclean election, the offsets beyond the end of that epoch hold different records.
+    const epochEnd =
+      stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
+    const scanOffset = offset(Math.min(stored.scanOffset, epochEnd?.offset ?? stored.scanOffset));
+    const share = new SharePartition(scanOffset, this.#queue.settings, this.#now());
+    const slice = new TimeSlice(clock, { maxItems: maxUnstoredBlocks });
+    for await (const block of this.#session.blocks()) {
+      share.restore(block, stored.startOffset);
+      slice.spend(1);
+      if (slice.isExhausted) await slice.yield();
+    }
+    this.#storedDeadCount = stored.deadCount;
+    this.#share = share;
+    for (const wake of this.#waiters) wake();
+    this.#scheduleStep();
+  }
+
+  /** Where the queue starts if it has no state. Also waits until a new leader can serve its whole log. */
+  async #initialOffset(): Promise<Offset> {
+    const { clock, offsets } = this.#options;
+    const { start } = this.#queue.settings;
+    const replica = this.#replica;
+    const context = this.#newContext();
+    await waitUntil(() => replica.isHighWatermarkCurrent || !replica.isLeader, {
+      ...context,
+      clock,
+      subscribe: (wake) => replica.onceChanged(wake),
+    });
+    const wanted =
+      typeof start === 'string' ? start : Math.max(0, Math.floor(clock.wall() - start.agoMs));
+    const results = await offsets.list(
+      context,
+      [
+        { ...this.ref, target: wanted },
+        { ...this.ref, target: 'latest' },
+      ],
+      'leader',
+    );
+    for (const { failure } of results) if (failure !== undefined) throw failureToError(failure);
+    const position = results[0]?.position ?? results[1]?.position;
+    invariant(position !== undefined, 'a log has a latest offset');
+    return position.offset;
+  }
+
+  #step(): void {
+    this.refresh();
+    const share = this.#share;
+    if (share === undefined || this.isClosed) return;
+    this.#advance(share);
+    for (const offer of this.#receivers) {
+      if (!this.offers('ready') && !this.offers('suspects') && this.failure === undefined) break;
+      offer();
+    }
+    if (share.counts.dying > 0) this.#start('dead-letters', () => this.#writeDeadLetters(share));
+    if (share.changedBlockCount > 0 || this.#writes.wanted > this.#writes.started)
+      this.#start('store', () => this.#store(share));
+    this.#memory.set(share.memoryBytes);
+    if (this.#shouldScan(share)) this.#start('scan', () => this.#scan(share));
+    if (share.wakeAtMs < this.#options.clock.now() + maxTimerMs)
+      this.#timer.arm(Math.ceil(share.wakeAtMs) + 1);
+    this.#unwatchReplica ??= this.#replica.onceChanged(() => {
+      this.#unwatchReplica = undefined;
+      this.#scheduleStep();
+    });
+  }
+
+  #advance(share: SharePartition): void {
+    share.advance(this.#now(), this.#queue.settings);
+    const dropped = share.dropBelow(this.#replica.logStartOffset);
+    if (dropped !== undefined) this.#options.onDropped(this, dropped);
+  }
+
+  #start(task: ShareTask, run: () => Promise<void>): void {
+    if (this.#tasks.has(task)) return;
+    this.#tasks.set(task, 'running');
+    void run()
+      .then(
+        () => this.#tasks.delete(task),
+        (caught: unknown) => this.#onTaskFailed(task, HighwaterError.from(caught)),
+      )
+      .then(this.#scheduleStep);
+  }
+
+  #onTaskFailed(task: ShareTask, error: HighwaterError): void {
+    this.refresh();
+    if (this.isClosed) return;
+    this.#tasks.set(task, error);
+    this.#options.onTaskFailed(this, task, error);
+    // The state in memory is ahead of the stored one, and cannot be rolled back.
+    if (task === 'store') this.close(error);
+  }
+
+  /** Delayed records do not count as read ahead, so any number of them is passed over. */
+  #shouldScan(share: SharePartition): boolean {
+    if (
+      share.scanOffset >= this.#replica.lastStableOffset ||
+      share.changedBlockCount > maxUnstoredBlocks
+    )
+      return false;
+    if (this.isFull) return false;
+    const { ready, blocked } = share.counts;
+    const readAhead = Math.min(readAheadRecords, readAheadBytes / this.source.recordBytes);
+    return ready + blocked < readAhead || (share.isStarved && this.#receivers.size > 0);
+  }
+
+  async #scan(share: SharePartition): Promise<void> {
+    const { records, end } = await this.source.scan(share.scanOffset, this.#queue.settings);
+    this.update(() => share.scan(records, end));
+  }
+
+  async #store(share: SharePartition): Promise<void> {
+    const number = ++this.#writes.started;
+    const blocks = share.takeChanges();
+    const position = this.#position(share);
+    this.source.forgetBelow(position.startOffset);
+    await this.#session.write(blocks, position);
+    this.#writes.committed = number;
+    for (const wake of this.#waiters) wake();
+  }
+
+  /** The intent is committed first, so that a record with a dead letter is never delivered again. */
+  async #writeDeadLetters(share: SharePartition): Promise<void> {
+    const dying = share.dying(deadLettersPerWrite);
+    await this.commit();
+    const written = await this.#deadLetters.write(this.#queue.settings, dying);
+    this.update(() => share.onDeadLettersWritten(written));
+  }
+
+  #position({ startOffset, scanOffset, counters }: SharePartition): SharePosition {
+    return {
+      ...this.#positionAt(scanOffset),
+      startOffset,
+      deadCount: this.#storedDeadCount + counters.dead,
+    };
+  }
+
+  #positionAt(at: Offset): SharePosition {
+    const epoch =
+      at > 0 && at <= this.#replica.highWatermark
+        ? this.#replica.epochAt(offset(at - 1))
+        : undefined;
+    return { startOffset: at, scanOffset: at, scanEpoch: epoch ?? leaderEpoch(0), deadCount: 0 };
+  }
+
+  async #waitFor(condition: () => boolean): Promise<void> {
+    const { clock } = this.#options;
+    await waitUntil(() => condition() || this.isClosed, {
+      clock,
+      deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
+      subscribe: (wake) => {
+        this.#waiters.add(wake);
+        return () => this.#waiters.delete(wake);
+      },
+    });
+    if (condition()) return;
+    this.#closed.signal.throwIfAborted();
+    throw new HighwaterError(
+      'LEADER_NOT_AVAILABLE',
+      `the coordinator in ${queuesTopic} did not respond in time`,
+    );
+  }
+
+  #now(): Instant {
+    const { clock } = this.#options;
+    return { nowMs: clock.now(), wallMs: clock.wall() };
+  }
+
+  /** The broker's own authority, for reading records and writing dead letters. */
+  #newContext(): RequestContext {
+    const { clock } = this.#options;
+    return {
+      principal: forwardingBroker,
+      connection: `queue ${this.#queue.name}`,
+      deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
+      signal: this.#closed.signal,
+      soon: (callback) => clock.soon(callback),
+    };
+  }
+}

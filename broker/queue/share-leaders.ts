@@ -1,0 +1,229 @@
+/** The share partitions that this broker leads: opened on demand, and closed with their leadership. */
+
+import { groupSubject } from '../../proto/console/event-subjects.ts';
+import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
+import { producerId } from '../../proto/model/ids.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
+import { type HostedPartitions, internalTopicFailure } from '../api/hosted-partitions.ts';
+import { createFailure, errorToFailure, type Failure } from '../api/request.ts';
+import type { ControllerGateway } from '../cluster/controller-gateway.ts';
+import { brokerShuttingDown } from '../cluster/metadata-source.ts';
+import type { PartitionId } from '../coordinator/group/core/group-state.ts';
+import type { ParticipantHost } from '../coordinator/transaction/participant-host.ts';
+import type { DroppedRecords } from './core/share-partition.ts';
+import { parseShareKey, shareKey } from './core/share-store.ts';
+import { ChunkCache } from './record-source.ts';
+import { ShareLeader, type ShareLeaderOptions, type ShareTask } from './share-leader.ts';
+
+export interface ShareLeadersOptions
+  extends Omit<ShareLeaderOptions, 'cache' | 'memory' | 'onDropped' | 'onTaskFailed'> {
+  readonly partitions: HostedPartitions;
+  readonly logger: Logger;
+  readonly controller: Pick<ControllerGateway, 'reportDroppedRecords'>;
+}
+
+const sweepIntervalMs = 1_000;
+const maxMemoryBytes = 512 * 1024 * 1024;
+const taskFailures: Readonly<Record<ShareTask, string>> = {
+  scan: 'Cannot read new records for a queue; retrying.',
+  age: "Cannot read a queue's oldest record; retrying.",
+  store: "Cannot store a queue's state; records in flight will be delivered again.",
+  'dead-letters':
+    'Cannot write dead letters; retrying. Check that the dead-letter topic exists and accepts writes.',
+};
+/** Failures that a worker can act on. Others concern `__queues` or a read, and would mislead it. */
+const workerErrors: readonly ErrorCode[] = [
+  'UNKNOWN_QUEUE',
+  'UNSUPPORTED_COMPRESSION',
+  'DAMAGED_LOG',
+  'INTERNAL',
+];
+
+export class ShareLeaders {
+  readonly #options: ShareLeadersOptions & ShareLeaderOptions;
+  readonly #leaders = new Map<string, ShareLeader>();
+  readonly #timer: DeadlineTimer;
+  readonly #log: RateLimitedLogger;
+  /** Set when a configured partition may be led here without being open. */
+  #needsOpening = false;
+
+  constructor(options: ShareLeadersOptions) {
+    this.#log = new RateLimitedLogger(options.logger, options.clock, {
+      windowMs: 60_000,
+      overflow: 'count',
+    });
+    this.#timer = new DeadlineTimer(options.clock, () => this.#sweep());
+    this.#options = {
+      ...options,
+      cache: new ChunkCache(),
+      memory: new MemoryBudget(maxMemoryBytes),
+      onDropped: (leader, dropped) => this.#reportDropped(leader, dropped),
+      onTaskFailed: ({ queue, ref }, task, { code, message }) =>
+        this.#log.warn(
+          'queue-task-failed',
+          taskFailures[task],
+          { queue: queue.name, ...ref, task, code, error: message },
+          task,
+        ),
+    };
+  }
+
+  all(): ShareLeader[] {
+    return [...this.#leaders.values()].filter(({ isClosed }) => !isClosed);
+  }
+
+  /** Returns the share partition, which may still be loading, or why this broker cannot serve it. */
+  open(queue: QueueImage, { topicId, partition }: PartitionId): ShareLeader | Failure {
+    const key = shareKey({ queueId: queue.queueId, topicId, partition });
+    const known = this.#leaders.get(key);
+    known?.refresh();
+    if (known?.isClosed === false) return known;
+    const found = this.#findLed({ topicId, partition });
+    if ('code' in found) return found;
+    const leader = new ShareLeader(queue, found, found.leadership, this.#options);
+    this.#leaders.set(key, leader);
+    return leader;
+  }
+
+  /** Like `open`, for another broker's call. Its metadata may be ahead, so every error is retriable. */
+  openByKey(key: string): ShareLeader {
+    const id = parseShareKey(key);
+    const queue = queueWithId(this.#options.metadata.image, id.queueId);
+    const leader = queue && this.open(queue, id);
+    if (leader instanceof ShareLeader) return leader;
+    throw new HighwaterError(
+      'NOT_LEADER',
+      leader?.message ?? "the queue is not in this broker's metadata",
+    );
+  }
+
+  /** Translates an error of a share partition for a worker. */
+  explain(leader: ShareLeader, caught: unknown): Failure {
+    const found = this.#findLed(leader.id);
+    if ('code' in found) return found;
+    const { code, message } = HighwaterError.from(caught);
+    if (workerErrors.includes(code)) return errorToFailure(caught);
+    return createFailure('LEADER_NOT_AVAILABLE', {
+      message: `queue "${leader.queue.name}" is unavailable on this partition: ${message}`,
+      facts: { cause: code },
+    });
+  }
+
+  onMetadataChanged(): void {
+    const { metadata } = this.#options;
+    for (const leader of this.#leaders.values()) {
+      if (metadata.isClosed) leader.close(brokerShuttingDown());
+      else leader.refresh();
+    }
+    this.#needsOpening = true;
+    this.#scheduleSweep();
+  }
+
+  #findLed({ topicId, partition }: PartitionId) {
+    const { partitions } = this.#options;
+    const ref = { topicId, topic: '', partition };
+    const found = partitions.find(ref);
+    if (found.kind === 'failed') return found.failure;
+    const { leadership } = found.replica;
+    if (leadership === undefined)
+      return createFailure('NOT_LEADER', { facts: partitions.leaderHint(ref) });
+    // A queue on `__queues` would feed itself.
+    return internalTopicFailure(found.topic.name) ?? { ...found, leadership };
+  }
+
+  #scheduleSweep(): void {
+    const { clock, metadata } = this.#options;
+    if (metadata.isClosed) this.#timer.cancel();
+    else if (metadata.image.queues.size > 0) this.#timer.arm(clock.now() + sweepIntervalMs);
+  }
+
+  #sweep(): void {
+    for (const [key, leader] of this.#leaders) {
+      if (leader.isClosed) {
+        this.#leaders.delete(key);
+        this.#needsOpening = true;
+        continue;
+      }
+      leader.retry();
+      if (leader.isFull)
+        this.#log.warn(
+          'queue-memory-full',
+          'Too many records of a queue wait for their time or key. Later records are not delivered until some finish.',
+          { queue: leader.queue.name, ...leader.ref },
+        );
+    }
+    if (this.#needsOpening) this.#openConfigured();
+    this.#needsOpening = false;
+    this.#scheduleSweep();
+  }
+
+  /** Dead letters, metrics and the retention event must not depend on a worker being there. */
+  #openConfigured(): void {
+    const {
+      metadata: { image },
+      partitions,
+    } = this.#options;
+    for (const queue of image.queues.values())
+      for (const topic of queue.settings.topics.flatMap((name) => topicNamed(image, name) ?? []))
+        for (const partition of topic.partitions.keys()) {
+          const replica = partitions.replica(topic.topicId, partition);
+          if (replica?.isLeader) this.open(queue, replica);
+        }
+  }
+
+  #reportDropped({ queue, ref }: ShareLeader, dropped: DroppedRecords): void {
+    const report = { queue: queue.name, ...ref, ...dropped };
+    this.#options.logger.warn(
+      'queue-records-dropped',
+      "Records were deleted before a queue had finished them. Raise the topic's retention, or add workers.",
+      report,
+    );
+    this.#options.controller.reportDroppedRecords(report);
+  }
+}
+
+/** Lets transactions acknowledge records. `leaders` is late, because the API needs the coordinators. */
+export function queueHost(
+  leaders: () => ShareLeaders,
+  image: () => MetadataImage,
+): ParticipantHost {
+  return {
+    locate(key) {
+      const id = parseShareKey(key);
+      return queueWithId(image(), id.queueId) && image().topics.has(id.topicId) ? id : undefined;
+    },
+    open(key) {
+      const leader = leaders().openByKey(key);
+      return {
+        term: leader,
+        unresolved(producer) {
+          const staged = leader
+            .update((share) => share.transactions())
+            .find((each) => each.producerId === producer);
+          return staged && { ...staged, token: staged };
+        },
+        applyMarker(marker) {
+          leader.update((share) =>
+            share.endTransaction(producerId(marker.producerId), marker.outcome === 'commit'),
+          );
+          return leader.commit();
+        },
+      };
+    },
+    *unresolved() {
+      for (const { id, share } of leaders().all())
+        for (const staged of share?.transactions() ?? [])
+          yield [shareKey(id), { ...staged, token: staged }];
+    },
+    describe: (key) => groupSubject(queueWithId(image(), parseShareKey(key).queueId)?.name ?? key),
+  };
+}
+
+function queueWithId(image: MetadataImage, queueId: string): QueueImage | undefined {
+  for (const queue of image.queues.values()) if (queue.queueId === queueId) return queue;
+  return undefined;
+}

@@ -1,0 +1,102 @@
+/** A partition leader's exclusive access to the stored state of one share partition. */
+
+import type {
+  OpenShareRequest,
+  WriteShareRequest,
+} from '../../proto/generated/highwater/queue/v1/records.ts';
+import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
+import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import { type BrokerMethod } from '../cluster/broker-calls.ts';
+import type { StoredBlock } from './core/share-partition.ts';
+import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
+import { queueCallTimeoutMs, shareStoreMethods } from './methods.ts';
+
+/** Make one call at a time. Each fails with QUEUE_STATE_FENCED once another session has begun. */
+export class ShareSession {
+  readonly #calls: BrokerCalls;
+  readonly #queueId: string;
+  readonly #signal: AbortSignal;
+  readonly #identity: { readonly share: string; session: string };
+  #sequence = 0;
+
+  constructor(calls: BrokerCalls, id: ShareId, signal: AbortSignal) {
+    this.#calls = calls;
+    this.#queueId = id.queueId;
+    this.#signal = signal;
+    this.#identity = { share: shareKey(id), session: '' };
+  }
+
+  /** Fences earlier sessions, and returns the stored position. The request's own is for a queue that has none. */
+  async open(request: Omit<OpenShareRequest, 'share'>): Promise<SharePosition> {
+    const { session, position } = await this.#call(shareStoreMethods.open, {
+      ...this.#identity,
+      ...request,
+    });
+    invariant(position !== undefined, 'an open share partition has a position');
+    this.#identity.session = session;
+    return position;
+  }
+
+  /** Yields the stored blocks in ascending order. */
+  async *blocks(): AsyncGenerator<StoredBlock> {
+    for (let fromBlock = 0; ; ) {
+      const { blocks } = await this.#call(shareStoreMethods.read, { ...this.#identity, fromBlock });
+      if (blocks.length === 0) return;
+      for (const { block, value } of blocks) {
+        yield { block, ...ShareBlockValue.decode(value) };
+        fromBlock = block + 1;
+      }
+    }
+  }
+
+  /**
+   * Commits a change. The position goes last, because it declares every unlisted record below it
+   * finished. This outlasts an outage of the coordinator, so that workers keep their records.
+   */
+  async write(changed: readonly StoredBlock[], position: SharePosition): Promise<void> {
+    const rest = changed.map(({ block, runs }) => ({
+      block,
+      value: Buffer.concat(ShareBlockValue.encode({ runs })),
+    }));
+    do {
+      const blocks = takePage(rest);
+      await this.#writePage({
+        ...this.#identity,
+        sequence: ++this.#sequence,
+        blocks,
+        position: rest.length === 0 ? position : undefined,
+      });
+    } while (rest.length > 0);
+  }
+
+  /** Ends the session, and starts again at `position`. Without one, deletes the state. */
+  async replace(position: SharePosition | undefined): Promise<void> {
+    await this.#call(shareStoreMethods.replace, { ...this.#identity, position });
+  }
+
+  async #writePage(request: WriteShareRequest): Promise<void> {
+    for (;;) {
+      try {
+        await this.#call(shareStoreMethods.write, request);
+        return;
+      } catch (caught) {
+        if (this.#signal.aborted || !HighwaterError.from(caught).retriable) throw caught;
+      }
+    }
+  }
+
+  #call<Request, Response>(
+    method: BrokerMethod<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<Response> {
+    const signal = this.#signal;
+    signal.throwIfAborted();
+    return this.#calls.toCoordinator(queuesTopic, this.#queueId, method, request, {
+      timeoutMs: queueCallTimeoutMs,
+      signal,
+    });
+  }
+}

@@ -1,0 +1,90 @@
+import { describe, expect, it } from 'vitest';
+import { ClusterRows, type ClusterSample } from '../../../broker/console/cluster-rows.ts';
+import { applyMessage, emptyState } from '../../../client/console/core/cluster-state.ts';
+import { partitionHealth } from '../../../client/console/core/partition-health.ts';
+import type { ReadTelemetryResponse } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { after, clusterOf, state, uuid } from '../../proto/metadata/metadata-builders.ts';
+import { countCalls } from '../../support/count-calls.ts';
+
+const partitions = Array.from({ length: 10 }, (_, at) => partitionNumber(at));
+const topics = Array.from({ length: 2_000 }, (_, at) => topicId(uuid(100 + at)));
+const created = topics.map((id) =>
+  record('topicCreated', {
+    ...{ topicId: id, name: `topic-${id}`, isInternal: false, config: new Map() },
+    partitions: partitions.map((partition) => state([1], { partition })),
+  }),
+);
+const zeros = partitions.map(() => offset(0));
+const report: ReadTelemetryResponse = {
+  ...{ http: '', ready: true, residentBytes: 0, loopDelayUs: 0, traffic: undefined },
+  topics: topics.map((id) => ({
+    ...{ topicId: id, partitions, leading: zeros, logStarts: zeros },
+    ...{ logEnds: zeros, storedEnds: zeros, watermarks: zeros, sizes: zeros },
+  })),
+};
+
+function sampleOf(image: MetadataImage): ClusterSample {
+  const telemetry = () => ({ receivedAt: image.revision, report });
+  return { image, wallMs: 0, nowMs: 0, isStale: false, controller: undefined, term: 1, telemetry };
+}
+
+/** Counts Map iteration steps during `work`. */
+function countMapSteps(work: () => void): number {
+  return countCalls(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
+}
+
+describe('web console cluster view', () => {
+  it('removes each deleted topic in constant time', () => {
+    const rows = new ClusterRows();
+    const empty = clusterOf(1);
+    const full = after(empty, ...created);
+    const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
+    const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
+    expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
+    const steps = countMapSteps(() =>
+      expect(rows.delta(afterDelete).deletedTopics).toHaveLength(1_999),
+    );
+    expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
+    expect(steps).toBeLessThan(10 * topics.length);
+  });
+
+  it('reports min ISR per partition when replica counts differ within a topic', () => {
+    const config = new Map<string, string>();
+    const mixed = record('topicCreated', {
+      ...{ topicId: topicId(uuid(1)), name: 'mixed', isInternal: false, config },
+      partitions: [
+        state([1], { partition: partitionNumber(0) }),
+        state([1, 2, 3], { partition: partitionNumber(1), isr: state([1]).isr }),
+      ],
+    });
+    const page = emptyState();
+    applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
+    expect(page.ordered.map(partitionHealth)).toEqual(['in-sync', 'under-min-isr']);
+  });
+
+  it('sends telemetry that arrived before its partition once the partition is known', () => {
+    const topic = {
+      topicId: topicId(uuid(100)),
+      name: 'grows',
+      isInternal: false,
+      config: new Map(),
+    };
+    const small = after(
+      clusterOf(1),
+      record('topicCreated', { ...topic, partitions: [state([1])] }),
+    );
+    const added = [state([1], { partition: partitionNumber(1) })];
+    const grown = after(
+      small,
+      record('partitionsAdded', { topicId: topic.topicId, partitions: added }),
+    );
+    const rows = new ClusterRows();
+    const page = emptyState();
+    for (const image of [small, grown]) applyMessage(page, rows.delta(sampleOf(image)));
+    expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
+  });
+});

@@ -1,0 +1,57 @@
+import { describe, expect, it } from 'vitest';
+import { startCluster } from '../../../broker/testing/cluster.ts';
+import { connect } from '../../../client/connect.ts';
+
+/** Returns the samples of one metric from all nodes, without the metric's name. */
+async function scrape(addresses: readonly string[], metric: string): Promise<string[]> {
+  const pages = await Promise.all(
+    addresses.map(async (address) => (await fetch(`http://${address}/metrics`)).text()),
+  );
+  return pages
+    .join('')
+    .split('\n')
+    .filter((line) => line.startsWith(metric))
+    .map((line) => line.slice(metric.length))
+    .sort();
+}
+
+const patience = { timeout: 10_000 };
+
+describe('consumer lag metrics', () => {
+  it('cover each partition once, including those that the coordinator does not host', async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 't', assignment: [[1], [2]] });
+    const timestamp = Date.now() - 1_000_000;
+    for (const partition of [0, 1, 1])
+      await client.producer().send({ topic: 't', partition, timestamp, value: 'v' });
+    await client.groups.reset('a"b', { topic: 't', to: 'earliest' });
+    await expect
+      .poll(() => scrape(cluster.dashboards, 'highwater_group_lag_records'), patience)
+      .toEqual([
+        '{group="a\\"b",topic="t",partition="0"} 1',
+        '{group="a\\"b",topic="t",partition="1"} 2',
+      ]);
+    const seconds = async () =>
+      (await scrape(cluster.dashboards, 'highwater_group_lag_seconds')).join();
+    await expect.poll(seconds, patience).toMatch(/\} 1\d{3}\b.*\} 1\d{3}\b/);
+    await client.groups.reset('a"b', { topic: 't', to: 'latest' });
+    await expect.poll(seconds, patience).toMatch(/\} 0,.*\} 0$/);
+  });
+
+  it('keep the largest lags when there are too many series', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 't', partitions: 50 });
+    await client.producer().send({ topic: 't', partition: 49, value: 'v' });
+    await Promise.all(
+      Array.from({ length: 42 }, (_, index) =>
+        client.groups.reset(`g${index}`, { topic: 't', to: 'earliest' }),
+      ),
+    );
+    const lags = () => scrape(cluster.dashboards, 'highwater_group_lag_records');
+    await expect.poll(lags, patience).toHaveLength(2_000);
+    expect((await lags()).filter((line) => line.endsWith(' 1'))).toHaveLength(42);
+    expect(await scrape(cluster.dashboards, 'highwater_groups_incomplete')).not.toEqual([' 0']);
+  });
+});

@@ -1,0 +1,32 @@
+import { describe, expect, it } from 'vitest';
+import { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+
+describe('MetricsRegistry', () => {
+  it('renders counters, labelled gauges and histograms in the Prometheus text format', async () => {
+    const registry = new MetricsRegistry();
+    registry.counter('highwater_appends_total', 'Batches appended.', () => 3);
+    registry.gauge('highwater_lag_bytes', 'Lag of a follower.', () => [
+      [{ topic: 'a"b', node: 2 }, 7],
+    ]);
+    const counted = { bounds: [1, 2], counts: [3, 1, 2], sum: 12 };
+    registry.histogram('highwater_produce_ms', 'Latency.', () => [[{}, counted]]);
+    registry.histogram('highwater_request_ms', 'Latency.', () => [[{ method: 'Fetch' }, counted]]);
+    const lines = (await registry.render()).split('\n');
+    expect(lines).toContain('# TYPE highwater_appends_total counter');
+    expect(lines).toContain('highwater_appends_total 3');
+    expect(lines).toContain('highwater_lag_bytes{topic="a\\"b",node="2"} 7');
+    expect(lines).toContain('highwater_produce_ms_bucket{le="1"} 3');
+    expect(lines).toContain('highwater_produce_ms_bucket{le="2"} 4');
+    expect(lines).toContain('highwater_produce_ms_bucket{le="+Inf"} 6');
+    expect(lines).toContain('highwater_produce_ms_sum 12');
+    expect(lines).toContain('highwater_produce_ms_count 6');
+    expect(lines).toContain('highwater_request_ms_bucket{method="Fetch",le="2"} 4');
+    expect(lines).toContain('highwater_request_ms_count{method="Fetch"} 6');
+  });
+
+  it('rejects a duplicate metric name', () => {
+    const registry = new MetricsRegistry();
+    registry.counter('a', 'First.', () => 0);
+    expect(() => registry.gauge('a', 'Second.', () => 0)).toThrow('registered twice');
+  });
+});
