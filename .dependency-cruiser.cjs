@@ -2,7 +2,26 @@
 
 const product = '^(proto|broker|controller|client)/';
 /** The folders that wire broker, controller and client together. */
-const compositionRoots = '^broker/(main|testing|demo)/';
+const compositionRoots = '^broker/(cli|demo|testing|main)/';
+/** The web console's backend, which reaches its own cluster through a client that it is given. */
+const consoleBackend = '^broker/(console/|listeners/http/console-routes)';
+
+/** The folders of broker/. Each may import only those in later rows. */
+const brokerOrder = [
+  ['cli'],
+  ['demo'],
+  ['testing'],
+  ['main'],
+  ['listeners'],
+  ['console'],
+  ['backup', 'metrics'],
+  ['api'],
+  ['queue'],
+  ['coordinator', 'tiering'],
+  ['cluster'],
+  ['replication'],
+  ['storage', 'security'],
+];
 
 /** @type {(name: string, comment: string, from: object, to: object) => object} */
 function forbid(name, comment, from, to) {
@@ -22,6 +41,28 @@ function restrict(name, modules, owners, alternative) {
   );
 }
 
+const brokerLayers = [
+  ...brokerOrder.flatMap((row, index) =>
+    row.map((folder) =>
+      forbid(
+        `broker-${folder}-imports-point-down`,
+        'Move what both folders need to the lower one, or pass it in. Type-only imports count.',
+        { path: `^broker/${folder}/` },
+        {
+          path: '^broker/',
+          pathNot: `^broker/(${[folder, ...brokerOrder.slice(index + 1).flat()].join('|')})/`,
+        },
+      ),
+    ),
+  ),
+  forbid(
+    'broker-folders-are-ordered',
+    'Add this folder to brokerOrder, and to the table in broker/README.md.',
+    { path: '^broker/', pathNot: `^broker/(${brokerOrder.flat().join('|')})/` },
+    {},
+  ),
+];
+
 const layers = [
   forbid(
     'no-cycles',
@@ -38,14 +79,14 @@ const layers = [
   forbid(
     'components-share-only-proto',
     'broker/, controller/ and client/ do not import each other. Put shared contracts in proto/.',
-    { path: product, pathNot: compositionRoots },
+    { path: product, pathNot: [compositionRoots, consoleBackend] },
     { path: product, pathNot: '^($1|proto)/' },
   ),
   forbid(
-    'no-imports-of-composition-roots',
-    'broker/main, testing and demo only wire components together. Pass the dependency in.',
-    { path: product, pathNot: compositionRoots },
-    { path: compositionRoots },
+    'console-imports-only-client-types',
+    'The web console may name the types of the client, but broker/main creates it.',
+    { path: consoleBackend },
+    { path: '^(client|controller)/', dependencyTypesNot: ['type-only'] },
   ),
   forbid(
     'no-test-code-in-product',
@@ -117,7 +158,7 @@ const libraries = [
   restrict(
     'sockets',
     '^(node:)?(net|tls)$',
-    '^proto/(link|runtime)/node/',
+    ['^proto/(link|runtime)/node/', '^broker/testing/faults/fault-proxy'],
     'the link and socket ports',
   ),
   restrict(
@@ -132,6 +173,7 @@ const libraries = [
     [
       '^proto/(runtime/node|codegen)/',
       '^client/cli/',
+      '^broker/tiering/object-store/',
       '^broker/listeners/http/static-files',
       compositionRoots,
     ],
@@ -154,6 +196,7 @@ const libraries = [
 module.exports = {
   forbidden: [
     ...layers,
+    ...brokerLayers,
     ...purity,
     ...libraries,
     forbid(

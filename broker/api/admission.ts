@@ -49,14 +49,21 @@ export interface IncomingRequest
 
 type Caller = Pick<RequestContext, 'principal'>;
 
-/** The principal of a request that another broker has authorized. */
-export const forwardingBroker: Principal = {
+const brokerPrincipal: Principal = {
   name: 'broker',
   host: '',
   roles: [],
   isSuperUser: true,
   isExemptFromQuotas: true,
 };
+
+/** The context of a broker's own work, or of a request that another broker has authorized. */
+export function brokerContext(
+  clock: Clock,
+  caller: Pick<RequestContext, 'connection' | 'deadlineMs' | 'signal'>,
+): RequestContext {
+  return { principal: brokerPrincipal, ...caller, soon: (callback) => clock.soon(callback) };
+}
 
 export class Admission {
   readonly traffic: TrafficStats;

@@ -26,6 +26,7 @@ import { MetadataApi } from './metadata/metadata-api.ts';
 import { RoutingApi } from './metadata/routing-api.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
 import { ProduceApi } from './produce/produce-api.ts';
+import { brokerQueueLogs } from './queue/broker-queue-logs.ts';
 import { DeliveryApi } from './queue/delivery-api.ts';
 import { QueueAdminApi } from './queue/queue-admin-api.ts';
 import { QueueMembershipApi } from './queue/queue-membership-api.ts';
@@ -89,7 +90,8 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   produce.addCheck((candidate) => guards.check(candidate));
   const admin = new AdminApi(dependencies);
   const plain = new PlainRecordsApi({ ...dependencies, produce, fetch });
-  const shareLeaders = new ShareLeaders({ ...dependencies, fetch, offsets, plain });
+  const logs = brokerQueueLogs({ ...dependencies, fetch, offsets, plain });
+  const shareLeaders = new ShareLeaders({ ...options, logs });
   const progress = new QueueProgress({ ...dependencies, shareLeaders });
   return {
     admission,

@@ -33,15 +33,6 @@ export function remoteHostOf({ connection }: Pick<RequestContext, 'connection'>)
   return connection.replace(/:\d+$/, '');
 }
 
-/** When to stop waiting, so that a specific error reaches the client before its own deadline. */
-export function responseDeadline(
-  { deadlineMs }: Pick<RequestContext, 'deadlineMs'>,
-  clock: Clock,
-): number {
-  const nowMs = clock.now();
-  return nowMs + 0.9 * (deadlineMs - nowMs);
-}
-
 /** The listener's side of a long-lived exchange with a client. */
 export interface ClientStream<Response> {
   /**

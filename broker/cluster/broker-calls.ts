@@ -26,8 +26,11 @@ import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcCodec } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import { coordinatorPartition } from '../coordinator/runtime/coordinator-runtime.ts';
-import { brokerShuttingDown, type MetadataSource } from './metadata-source.ts';
+import {
+  brokerShuttingDown,
+  coordinatorPartition,
+  type MetadataSource,
+} from './metadata-source.ts';
 
 /**
  * A method on the `forward` link stream. Its number is part of the wire format: 1 and 2 forward

@@ -8,10 +8,10 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import { responseDeadline } from '../api/request.ts';
 import type {
   AdminChange,
   AdminChangeKind,

@@ -1,11 +1,12 @@
 import type { MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
+import { shardOfKey } from '../../proto/records/shard-of-key.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import { type RequestContext, responseDeadline } from '../api/request.ts';
-import type { ControllerGateway } from './controller-gateway.ts';
+import type { ControllerGateway, ControllerWait } from './controller-gateway.ts';
 
 /** This broker's view of the cluster metadata. */
 export interface MetadataSource {
@@ -34,11 +35,11 @@ interface Dependencies {
 /** Resolves once the image includes everything that was committed before the call. */
 export async function waitForLatestMetadata(
   dependencies: Dependencies & { readonly controller: ControllerGateway },
-  context: RequestContext,
+  wait: ControllerWait,
 ): Promise<void> {
-  const deadlineMs = responseDeadline(context, dependencies.clock);
-  const revision = await dependencies.controller.committedRevision(context);
-  await waitForRevision(dependencies, revision, deadlineMs, context.signal);
+  const deadlineMs = responseDeadline(wait, dependencies.clock);
+  const revision = await dependencies.controller.committedRevision(wait);
+  await waitForRevision(dependencies, revision, deadlineMs, wait.signal);
 }
 
 /**
@@ -67,4 +68,9 @@ export async function waitForRevision(
 
 export function brokerShuttingDown(): HighwaterError {
   return new HighwaterError('SHUTTING_DOWN', 'this broker is shutting down');
+}
+
+/** The partition of an internal topic that owns `key`, such as a group name. */
+export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
+  return shardOfKey(key, topic.partitions.size);
 }

@@ -2,10 +2,11 @@
  * The web console's connections to its own cluster. Each user gets a separate client, so that the
  * brokers enforce that user's permissions. Clients are opened on demand and closed when idle.
  */
+
+import type { Client } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Certificates, NodeCertificates } from '../security/certificates.ts';
-import type { ConsoleClient } from './console-client.ts';
 
 /** The user behind a browser. */
 export interface ConsoleUser {
@@ -16,14 +17,14 @@ export interface ConsoleUser {
   readonly authorization: string;
 }
 
-export interface ClientPoolOptions<Client> {
+export interface ClientPoolOptions {
   readonly clock: Clock;
   /** Undefined if TLS is off. */
   readonly certificates: NodeCertificates | undefined;
   connect(user: ConsoleUser | undefined, certificates: Certificates | undefined): Promise<Client>;
 }
 
-interface Entry<Client> {
+interface Entry {
   readonly client: Promise<Client>;
   readonly userName: string | undefined;
   /** A client reconnects with the certificates it was opened with, so a reload must replace it. */
@@ -36,12 +37,12 @@ const maxClients = 32;
 const maxClientsPerUser = 8;
 const idleMs = 60_000;
 
-export class ClientPool<Client extends ConsoleClient = ConsoleClient> {
-  readonly #options: ClientPoolOptions<Client>;
-  readonly #entries = new Map<string, Entry<Client>>();
+export class ClientPool {
+  readonly #options: ClientPoolOptions;
+  readonly #entries = new Map<string, Entry>();
   #isClosed = false;
 
-  constructor(options: ClientPoolOptions<Client>) {
+  constructor(options: ClientPoolOptions) {
     this.#options = options;
   }
 

@@ -1,4 +1,6 @@
 /** Assembles the web console's data sources: the live feed and the pool of cluster clients. */
+
+import type { Client } from '../../client/index.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
@@ -8,7 +10,6 @@ import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import type { ClusterStatus, NodeView } from '../metrics/node-view.ts';
 import type { Certificates, NodeCertificates } from '../security/certificates.ts';
 import { ClientPool, type ConsoleUser } from './client-pool.ts';
-import type { ConsoleClient } from './console-client.ts';
 import { EventFollower } from './event-follower.ts';
 import { LiveFeed } from './live-feed.ts';
 import { PeerTelemetry, readLocalTelemetry } from './telemetry.ts';
@@ -26,7 +27,7 @@ export interface ConsoleBackendOptions {
     brokers: readonly string[],
     user?: ConsoleUser,
     certificates?: Certificates,
-  ): Promise<ConsoleClient>;
+  ): Promise<Client>;
 }
 
 export interface ConsoleBackend {

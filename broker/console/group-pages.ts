@@ -1,9 +1,9 @@
 /** Reads consumer groups, with their members and lag, for the web console. */
 
+import type { CallLimits, Client, GroupInfo } from '../../client/index.ts';
 import type { GroupsResponse, GroupView } from '../../proto/console/messages.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { ConsoleCallOptions, ConsoleClient, ConsoleGroup } from './console-client.ts';
 
 /** Maximum groups per response. A filter finds the others. */
 const maxGroups = 50;
@@ -34,8 +34,8 @@ interface InFlightRead {
  */
 export function createGroupsReader(
   clock: Clock,
-): (client: ConsoleClient, signal: AbortSignal) => Promise<Buffer> {
-  const inFlight = new WeakMap<ConsoleClient, InFlightRead>();
+): (client: Client, signal: AbortSignal) => Promise<Buffer> {
+  const inFlight = new WeakMap<Client, InFlightRead>();
   return async (client, signal) => {
     const existing = inFlight.get(client);
     const read =
@@ -57,7 +57,7 @@ export function createGroupsReader(
   };
 }
 
-function startRead(client: ConsoleClient, clock: Clock): InFlightRead {
+function startRead(client: Client, clock: Clock): InFlightRead {
   const controller = new AbortController();
   const json = readGroups(client, clock, controller.signal).then((all) =>
     Buffer.from(JSON.stringify(all)),
@@ -67,7 +67,7 @@ function startRead(client: ConsoleClient, clock: Clock): InFlightRead {
 
 /** Lists the groups whose name contains `filter`, and describes as many as the limits allow. */
 export async function readGroups(
-  client: ConsoleClient,
+  client: Client,
   clock: Clock,
   signal: AbortSignal,
   filter = '',
@@ -81,7 +81,7 @@ export async function readGroups(
   const first = list.slice(0, maxGroups);
   // Assume the worst case, in which every group consumes every partition.
   const concurrency = Math.ceil(maxRows / Math.max(1, partitions));
-  const groups: (ConsoleGroup | undefined)[] = [];
+  const groups: (GroupInfo | undefined)[] = [];
   const deadlineMs = clock.now() + timeoutMs;
   while (groups.length < first.length && countRows(groups) < maxRows && clock.now() < deadlineMs) {
     const next = first.slice(groups.length, groups.length + concurrency);
@@ -91,16 +91,16 @@ export async function readGroups(
   return { count: list.length - groups.length + found.length, groups: found.map(toGroupView) };
 }
 
-function countRows(groups: readonly (ConsoleGroup | undefined)[]): number {
+function countRows(groups: readonly (GroupInfo | undefined)[]): number {
   return groups.reduce((sum, group) => sum + (group?.partitions.length ?? 0), 0);
 }
 
 /** Returns undefined if the group was deleted after it was listed. */
 async function describe(
-  client: ConsoleClient,
+  client: Client,
   group: string,
-  options: ConsoleCallOptions,
-): Promise<ConsoleGroup | undefined> {
+  options: CallLimits,
+): Promise<GroupInfo | undefined> {
   try {
     return await client.groups.describe(group, options);
   } catch (caught) {
@@ -116,7 +116,7 @@ export function toGroupView({
   state,
   members,
   partitions,
-}: ConsoleGroup): GroupView {
+}: GroupInfo): GroupView {
   return {
     group,
     type,

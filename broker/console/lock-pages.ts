@@ -1,17 +1,17 @@
 /** The web console's operations on locks. */
 
+import type { CallLimits, Client, LockInfo } from '../../client/index.ts';
 import type { LocksResponse, LockView } from '../../proto/console/messages.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ConsoleCallOptions, ConsoleClient, ConsoleLock } from './console-client.ts';
 import type { RequestFields } from './request-fields.ts';
 
 /** Maximum locks per response. A filter finds the others. */
 const maxLocks = 500;
 
 export async function listLocks(
-  { locks }: ConsoleClient,
+  { locks }: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: CallLimits,
 ): Promise<LocksResponse> {
   const filter = (fields.text('filter') ?? '').toLowerCase();
   const matches = (await locks.list(limits)).filter(({ name }) =>
@@ -24,18 +24,18 @@ export async function listLocks(
 }
 
 export async function describeLock(
-  { locks }: ConsoleClient,
+  { locks }: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: CallLimits,
 ): Promise<LockView> {
   const lock = await locks.describe(fields.required('name'), limits);
   return { holder: holderView(lock), waiters: lock.waiters };
 }
 
 export async function releaseLock(
-  { locks }: ConsoleClient,
+  { locks }: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: CallLimits,
 ): Promise<void> {
   const token = fields.required('token');
   if (!/^\d{1,20}$/.test(token))
@@ -46,6 +46,6 @@ export async function releaseLock(
   await locks.release({ name: fields.required('name'), token: BigInt(token) }, limits);
 }
 
-function holderView({ holder }: ConsoleLock): LockView['holder'] {
+function holderView({ holder }: Pick<LockInfo, 'holder'>): LockView['holder'] {
   return holder === undefined ? null : { ...holder, token: String(holder.token) };
 }

@@ -2,6 +2,8 @@
  * The web console's queries and actions. Each translates fields into calls on a client that carries
  * the user's token, so the brokers authorize and validate it like any other request.
  */
+
+import type { CallLimits, Client, ProducerRecord } from '../../client/index.ts';
 import type { AclsResponse, ResetStepView, WrittenView } from '../../proto/console/messages.ts';
 import {
   type Acl,
@@ -14,7 +16,6 @@ import {
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { quotaLimitNames } from '../../proto/model/quotas.ts';
-import type { ConsoleCallOptions, ConsoleClient, ConsoleRecord } from './console-client.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
 import { listQueues } from './queue-pages.ts';
@@ -24,9 +25,9 @@ import { listTransactions } from './transaction-pages.ts';
 
 /** Resolves to the JSON response, or to a buffer for a download. */
 export type Operation = (
-  client: ConsoleClient,
+  client: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: Required<CallLimits>,
 ) => Promise<unknown>;
 
 export const queries: Readonly<Record<string, Operation>> = {
@@ -160,9 +161,9 @@ function resetGroup(dryRun: boolean): Operation {
 }
 
 async function produce(
-  client: ConsoleClient,
-  { timeoutMs, signal }: ConsoleCallOptions,
-  record: ConsoleRecord,
+  client: Client,
+  { timeoutMs, signal }: Required<CallLimits>,
+  record: ProducerRecord,
 ): Promise<WrittenView> {
   const producer = client.producer({ deliveryTimeoutMs: timeoutMs, closeTimeoutMs: 1 });
   try {
@@ -175,9 +176,9 @@ async function produce(
 
 /** Copies a dead letter to the partition that it came from, without its dead-letter headers. */
 async function sendBack(
-  client: ConsoleClient,
+  client: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: Required<CallLimits>,
 ): Promise<WrittenView> {
   const letter = await readRecord(client, fields, limits.signal);
   const headers = letter.headers(maxDecodedHeaders);

@@ -1,8 +1,8 @@
 /** The web console's queries about queues. */
 
+import type { CallLimits, Client } from '../../client/index.ts';
 import type { QueueRow, QueuesResponse, QueueView } from '../../proto/console/messages.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ConsoleCallOptions, ConsoleClient } from './console-client.ts';
 import type { RequestFields } from './request-fields.ts';
 
 /** Maximum queues per response, because counting a queue's jobs asks all of its leaders. */
@@ -12,9 +12,9 @@ const concurrency = 8;
 const describeTimeoutMs = 1_500;
 
 export async function listQueues(
-  { admin }: ConsoleClient,
+  { admin }: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: CallLimits,
 ): Promise<QueuesResponse> {
   const filter = fields.text('filter').toLowerCase();
   const matches = (await admin.listQueues(limits)).filter(({ name }) =>

@@ -3,6 +3,7 @@
  * bytes and time. Long values are truncated and flagged.
  */
 
+import type { Client, ReadStart } from '../../client/index.ts';
 import type { FieldView, RecordsResponse, RecordView } from '../../proto/console/messages.ts';
 import { isTopicName } from '../../proto/metadata/topic-name.ts';
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
@@ -12,13 +13,12 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import { FairQueue } from '../../proto/runtime/concurrency.ts';
 import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
-import type { ConsoleClient, PageStart } from './console-client.ts';
 import { invalidField, RequestFields } from './request-fields.ts';
 
 export interface RecordsQuery {
   readonly topic: string;
   readonly partition: number;
-  readonly from: PageStart;
+  readonly from: ReadStart;
   readonly count: number;
   /** The replica to read from; the leader if absent. */
   readonly replica: number | undefined;
@@ -77,7 +77,7 @@ function parseSearch(text: string, scope: string): Search {
 
 /** Reads one page, stopping at the current high watermark. */
 export type ReadRecords = (
-  client: ConsoleClient,
+  client: Client,
   query: RecordsQuery,
   requestSignal: AbortSignal,
 ) => Promise<RecordsResponse>;
@@ -111,7 +111,7 @@ export function createRecordPageReader(clock: Clock): ReadRecords {
 }
 
 function readBatches(
-  client: ConsoleClient,
+  client: Client,
   { topic, partition, from, replica }: Omit<RecordsQuery, 'count' | 'search'>,
   signal: AbortSignal,
 ) {
@@ -131,7 +131,7 @@ function readBatches(
 }
 
 async function readPage(
-  client: ConsoleClient,
+  client: Client,
   query: RecordsQuery,
   { clock, throttle, signal }: { clock: Clock; throttle: TokenBucket; signal: AbortSignal },
 ): Promise<RecordsResponse> {
@@ -194,7 +194,7 @@ function matches(
 
 /** Returns a cursor at the record that the `topic`, `partition` and `offset` fields name. */
 export async function readRecord(
-  client: ConsoleClient,
+  client: Client,
   fields: RequestFields,
   signal: AbortSignal,
 ): Promise<RecordCursor> {

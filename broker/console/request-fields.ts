@@ -1,6 +1,7 @@
 /** Validates the fields of a console query string or form. An empty field counts as absent. */
+
+import type { GroupReset } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LogPosition } from './console-client.ts';
 
 /** Every method throws INVALID_REQUEST for a malformed field. */
 export class RequestFields {
@@ -29,7 +30,7 @@ export class RequestFields {
     return Number(text);
   }
 
-  position(name: string): LogPosition {
+  position(name: string): GroupReset['to'] {
     const text = this.text(name);
     if (text === 'earliest' || text === 'latest') return text;
     if (/^\d{1,15}$/.test(text)) return { offset: BigInt(text) };

@@ -1,6 +1,7 @@
 /** The web console's list of transactions. */
+
+import type { CallLimits, Client } from '../../client/index.ts';
 import type { TransactionRow, TransactionsResponse } from '../../proto/console/messages.ts';
-import type { ConsoleCallOptions, ConsoleClient } from './console-client.ts';
 import type { RequestFields } from './request-fields.ts';
 
 /** Maximum transactional IDs per response. A filter finds the others. */
@@ -8,9 +9,9 @@ const maxTransactions = 500;
 
 /** Puts the oldest unfinished transactions first, because they hold back readers. */
 export async function listTransactions(
-  { transactions }: ConsoleClient,
+  { transactions }: Client,
   fields: RequestFields,
-  limits: ConsoleCallOptions,
+  limits: CallLimits,
 ): Promise<TransactionsResponse> {
   const filter = (fields.text('filter') ?? '').toLowerCase();
   const rank = ({ startedAtMs }: TransactionRow) => startedAtMs ?? Number.MAX_SAFE_INTEGER;

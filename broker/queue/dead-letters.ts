@@ -10,19 +10,16 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
-import { noTopicId } from '../api/hosted-partitions.ts';
-import type { PlainRecordsApi } from '../api/plain/plain-records-api.ts';
-import type { PlainRecord } from '../api/produce/produce-request.ts';
-import { failureToError, type RequestContext } from '../api/request.ts';
+import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { DyingRecord } from './core/share-partition.ts';
-import { queueCallTimeoutMs } from './methods.ts';
+import type { LogAccess } from './queue-logs.ts';
 import type { RecordSource } from './record-source.ts';
 import { maxExaminedHeaders } from './record-source.ts';
 
-export interface DeadLetterWriterOptions {
+interface DeadLetterWriterOptions {
   readonly metadata: MetadataSource;
-  readonly plain: PlainRecordsApi;
+  readonly log: LogAccess;
 }
 
 interface Origin {
@@ -47,18 +44,11 @@ const refusals: readonly ErrorCode[] = [
 export class DeadLetterWriter {
   readonly #origin: Origin;
   readonly #source: RecordSource;
-  readonly #newContext: () => RequestContext;
   readonly #options: DeadLetterWriterOptions;
 
-  constructor(
-    origin: Origin,
-    source: RecordSource,
-    newContext: () => RequestContext,
-    options: DeadLetterWriterOptions,
-  ) {
+  constructor(origin: Origin, source: RecordSource, options: DeadLetterWriterOptions) {
     this.#origin = origin;
     this.#source = source;
-    this.#newContext = newContext;
     this.#options = options;
   }
 
@@ -106,23 +96,19 @@ export class DeadLetterWriter {
 
   /** Returns false if the topic refuses these particular records. */
   async #append(topic: string, records: readonly PlainRecord[]): Promise<boolean> {
-    const { metadata, plain } = this.#options;
+    const { metadata, log } = this.#options;
     // A decompressed record can be too large even to forward.
     if (records.some((record) => payloadBytes(record) > limits.maxBatchBytes)) return false;
     const partition = partitionNumber(
       this.#origin.partition % (topicNamed(metadata.image, topic)?.partitions.size ?? 1),
     );
-    const response = await plain.produce(this.#newContext(), {
-      requestId: 0,
-      acks: 'all',
-      timeoutMs: queueCallTimeoutMs,
-      partitions: [{ topicId: noTopicId, topic, partition, data: { records } }],
-      payload: Buffer.alloc(0),
-    });
-    const failure = response.partitions[0]?.failure;
-    if (failure === undefined) return true;
-    if (refusals.includes(failure.code)) return false;
-    throw failureToError(failure);
+    try {
+      await log.append({ topic, partition }, records);
+      return true;
+    } catch (caught) {
+      if (refusals.includes(HighwaterError.from(caught).code)) return false;
+      throw caught;
+    }
   }
 }
 

@@ -1,7 +1,6 @@
 /** Random access to the records of a batch, so that each worker receives only its own. */
 
 import { retainedBytes, totalLength } from '../../proto/model/buffer-retention.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, setAttributes } from '../../proto/records/batch-header.ts';
 import {
@@ -14,10 +13,9 @@ import { findCodec } from '../../proto/records/compression/codecs.ts';
 import { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { BatchInspector } from '../api/inspect/batch-inspector.ts';
 import { RawRecords } from '../storage/cleaner/batch-rewrite.ts';
 
-/** Compression runs on the event loop, so larger slices go without. */
+/** Larger slices are sent uncompressed, because compressing them would block the event loop. */
 const maxRecompressedBytes = 256 * 1024;
 /** A small compressed batch can hold millions of records. */
 const recordsPerTick = 100_000;
@@ -39,19 +37,13 @@ export class IndexedBatch {
     this.#starts = new Uint32Array(header.recordCount);
   }
 
-  /** Decompresses and indexes the batch at `header.at`. */
+  /** Indexes the batch at `header.at`, given its uncompressed records. */
   static async open(
     bytes: Buffer,
     header: BatchHeader,
-    { inspector, clock }: { readonly inspector: BatchInspector; readonly clock: Clock },
+    records: Buffer,
+    clock: Clock,
   ): Promise<IndexedBatch> {
-    const result = await inspector.inspect({ bytes, header, keepsRecords: true });
-    if (result.kind === 'error')
-      throw new HighwaterError(
-        result.code,
-        `cannot open the batch at offset ${header.baseOffset}: ${result.reason}`,
-      );
-    const { records } = result;
     const batch = new IndexedBatch(
       header,
       bytes.subarray(header.at, header.at + header.byteLength),

@@ -1,12 +1,12 @@
 /** Inspects and moves a queue's position in its partitions, from any broker. The caller authorizes. */
 
-import { topicNamed } from '../../proto/metadata/image.ts';
+import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { requireQueue } from '../api/queue/queue-metadata.ts';
 import { errorToFailure, type Failure, failureToError } from '../api/request.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -160,4 +160,12 @@ function storedStats(position: SharePosition | undefined): ShareStats {
     delayed: 0,
     dead: deadCount,
   };
+}
+
+export function requireQueue(image: MetadataImage, name: string): QueueImage {
+  const queue = image.queues.get(name);
+  if (queue !== undefined) return queue;
+  throw new HighwaterError('UNKNOWN_QUEUE', `queue "${name}" does not exist`, {
+    facts: { queue: name },
+  });
 }

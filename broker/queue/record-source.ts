@@ -1,6 +1,5 @@
 /**
- * Reads a share partition's records through the ordinary fetch path, which hides markers and aborted
- * records and reaches tiered storage. Recent reads are cached, so a batch is normally decompressed
+ * Reads a share partition's records. Recent reads are cached, so a batch is normally decompressed
  * once, when it is scanned, however many workers share it.
  */
 
@@ -16,18 +15,16 @@ import { crc32c } from '../../proto/records/crc32c.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
-import type { FetchApi } from '../api/fetch/fetch-api.ts';
-import type { PartitionRef } from '../api/hosted-partitions.ts';
-import type { BatchInspector } from '../api/inspect/batch-inspector.ts';
-import { failureToError, type RequestContext } from '../api/request.ts';
+import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import type { ScannedRecord } from './core/share-partition.ts';
 import { IndexedBatch } from './indexed-batch.ts';
-import { queueCallTimeoutMs } from './methods.ts';
+import type { LogAccess } from './queue-logs.ts';
 
-export interface RecordSourceOptions {
+interface RecordSourceOptions {
   readonly clock: Clock;
-  readonly fetch: FetchApi;
-  readonly inspector: BatchInspector;
+  readonly log: LogAccess;
+  /** Aborts when the share partition closes. Nothing is cached after that. */
+  readonly signal: AbortSignal;
   readonly cache: ChunkCache;
 }
 
@@ -89,21 +86,15 @@ export class ChunkCache {
 }
 
 export class RecordSource {
-  readonly #partition: PartitionRef;
-  readonly #newContext: () => RequestContext;
+  readonly #partition: PartitionId;
   readonly #options: RecordSourceOptions;
   readonly #chunks = new Set<Chunk>();
   /** Workers that miss the same batch wait for one read of it. */
   readonly #reads = new Semaphore(1);
   #recordBytes = KiB;
 
-  constructor(
-    partition: PartitionRef,
-    newContext: () => RequestContext,
-    options: RecordSourceOptions,
-  ) {
+  constructor(partition: PartitionId, options: RecordSourceOptions) {
     this.#partition = partition;
-    this.#newContext = newContext;
     this.#options = options;
   }
 
@@ -195,8 +186,8 @@ export class RecordSource {
   }
 
   async #read(at: Offset, maxBytes: number): Promise<Chunk> {
-    const context = this.#newContext();
-    const buffers = await this.#fetch(context, at, maxBytes);
+    const { log, clock, signal, cache } = this.#options;
+    const buffers = await log.read(this.#partition, at, maxBytes);
     const batches: IndexedBatch[] = [];
     let [from, end, extraBytes] = [at, at, 0];
     for (const buffer of buffers)
@@ -205,30 +196,17 @@ export class RecordSource {
         if (header.baseOffset < from) from = header.baseOffset;
         end = offset(header.lastOffset + 1);
         if (header.recordCount === 0) continue;
-        const batch = await IndexedBatch.open(buffer, header, this.#options);
+        const records = await log.decompress(buffer, header);
+        const batch = await IndexedBatch.open(buffer, header, records, clock);
         batches.push(batch);
         extraBytes += batch.extraBytes;
       }
-    context.signal.throwIfAborted();
+    signal.throwIfAborted();
     if (end <= at)
       throw new HighwaterError('OFFSET_NOT_AVAILABLE', `offset ${at} cannot be read yet`);
     const chunk = { from, end, batches, memoryBytes: retainedBytes(buffers) + extraBytes };
-    this.#options.cache.add(chunk, this.#chunks);
+    cache.add(chunk, this.#chunks);
     return chunk;
-  }
-
-  async #fetch(context: RequestContext, at: Offset, maxBytes: number): Promise<readonly Buffer[]> {
-    const [data] = await this.#options.fetch.fetch(context, {
-      partitions: [{ ...this.#partition, offset: at, maxBytes }],
-      level: 'leader',
-      onDenied: 'fail-partition',
-      minBytes: 1,
-      maxBytes,
-      maxWaitMs: queueCallTimeoutMs,
-      maxResponseBytes: limits.maxRpcMessageBytes,
-    });
-    if (data?.failure !== undefined && data.batchBytes === 0) throw failureToError(data.failure);
-    return data?.batches ?? [];
   }
 }
 

@@ -8,31 +8,33 @@
 
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { invariant } from '../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { type BudgetAccount } from '../../proto/runtime/memory-budget.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
-import { forwardingBroker } from '../api/admission.ts';
-import type { OffsetsApi } from '../api/fetch/offsets-api.ts';
-import type { HostedPartition, PartitionRef } from '../api/hosted-partitions.ts';
-import { failureToError, type RequestContext } from '../api/request.ts';
+import type { PartitionRef } from '../api/hosted-partitions.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
-import { type DroppedRecords, type Instant, SharePartition } from './core/share-partition.ts';
+import { type Instant, SharePartition } from './core/share-partition.ts';
 import type { ShareId, SharePosition } from './core/share-store.ts';
-import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letters.ts';
+import { DeadLetterWriter } from './dead-letters.ts';
 import { queueCallTimeoutMs } from './methods.ts';
 import type { QueueCoordinator } from './queue-coordinator.ts';
-import { RecordSource, type RecordSourceOptions } from './record-source.ts';
+import type { LedPartition, LogAccess, QueueLogs } from './queue-logs.ts';
+import { type ChunkCache, RecordSource } from './record-source.ts';
 import { ShareSession } from './share-session.ts';
 
-export interface ShareLeaderOptions extends RecordSourceOptions, DeadLetterWriterOptions {
+export interface ShareLeaderOptions {
+  readonly clock: Clock;
+  readonly metadata: MetadataSource;
   readonly calls: BrokerCalls;
-  readonly offsets: OffsetsApi;
+  readonly logs: QueueLogs;
+  readonly cache: ChunkCache;
   readonly queueCoordinator: QueueCoordinator;
   /** The memory of all share partitions on this broker. */
   readonly memory: MemoryBudget;
@@ -76,6 +78,7 @@ export class ShareLeader {
   readonly id: ShareId;
   readonly ref: PartitionRef;
   readonly source: RecordSource;
+  readonly #log: LogAccess;
   readonly #replica: Partition;
   readonly #leadership: Leadership;
   readonly #options: ShareLeaderOptions;
@@ -100,29 +103,29 @@ export class ShareLeader {
 
   constructor(
     queue: QueueImage,
-    { topic, replica }: HostedPartition,
-    leadership: Leadership,
+    { topic, replica, leadership }: LedPartition,
     options: ShareLeaderOptions,
   ) {
     const { topicId, partition } = replica;
-    const newContext = () => this.#newContext();
+    const { clock, metadata, cache } = options;
+    const { signal } = this.#closed;
+    const log = options.logs.open(queue.name, signal);
     this.id = { queueId: queue.queueId, topicId, partition };
-    this.ref = { topicId, topic: topic.name, partition };
-    this.source = new RecordSource(this.ref, newContext, options);
+    this.ref = { topicId, topic, partition };
+    this.source = new RecordSource(this.id, { clock, cache, log, signal });
+    this.#log = log;
     this.#queue = queue;
     this.#replica = replica;
     this.#leadership = leadership;
     this.#options = options;
-    this.#session = new ShareSession(options.calls, this.id, this.#closed.signal);
-    this.#deadLetters = new DeadLetterWriter(
-      { group: queue.name, topic: topic.name, partition },
-      this.source,
-      newContext,
-      options,
-    );
+    this.#session = new ShareSession(options.calls, this.id, signal);
+    this.#deadLetters = new DeadLetterWriter({ group: queue.name, topic, partition }, this.source, {
+      metadata,
+      log,
+    });
     this.#memory = options.memory.open(queue.queueId);
-    this.#scheduleStep = oncePerTick(options.clock, () => this.#step());
-    this.#timer = new DeadlineTimer(options.clock, this.#scheduleStep);
+    this.#scheduleStep = oncePerTick(clock, () => this.#step());
+    this.#timer = new DeadlineTimer(clock, this.#scheduleStep);
     this.#load().catch((caught: unknown) => this.close(HighwaterError.from(caught)));
   }
 
@@ -295,29 +298,18 @@ export class ShareLeader {
 
   /** Where the queue starts if it has no state. Also waits until a new leader can serve its whole log. */
   async #initialOffset(): Promise<Offset> {
-    const { clock, offsets } = this.#options;
+    const { clock } = this.#options;
     const { start } = this.#queue.settings;
     const replica = this.#replica;
-    const context = this.#newContext();
     await waitUntil(() => replica.isHighWatermarkCurrent || !replica.isLeader, {
-      ...context,
       clock,
+      deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
+      signal: this.#closed.signal,
       subscribe: (wake) => replica.onceChanged(wake),
     });
     const wanted =
       typeof start === 'string' ? start : Math.max(0, Math.floor(clock.wall() - start.agoMs));
-    const results = await offsets.list(
-      context,
-      [
-        { ...this.ref, target: wanted },
-        { ...this.ref, target: 'latest' },
-      ],
-      'leader',
-    );
-    for (const { failure } of results) if (failure !== undefined) throw failureToError(failure);
-    const position = results[0]?.position ?? results[1]?.position;
-    invariant(position !== undefined, 'a log has a latest offset');
-    return position.offset;
+    return this.#log.findOffset(this.id, wanted);
   }
 
   #step(): void {
@@ -441,17 +433,5 @@ export class ShareLeader {
   #now(): Instant {
     const { clock } = this.#options;
     return { nowMs: clock.now(), wallMs: clock.wall() };
-  }
-
-  /** The broker's own authority, for reading records and writing dead letters. */
-  #newContext(): RequestContext {
-    const { clock } = this.#options;
-    return {
-      principal: forwardingBroker,
-      connection: `queue ${this.#queue.name}`,
-      deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
-      signal: this.#closed.signal,
-      soon: (callback) => clock.soon(callback),
-    };
   }
 }

@@ -2,26 +2,24 @@
 
 import { groupSubject } from '../../proto/console/event-subjects.ts';
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { producerId } from '../../proto/model/ids.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
-import { type HostedPartitions, internalTopicFailure } from '../api/hosted-partitions.ts';
 import { createFailure, errorToFailure, type Failure } from '../api/request.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { brokerShuttingDown } from '../cluster/metadata-source.ts';
 import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import type { ParticipantHost } from '../coordinator/transaction/participant-host.ts';
-import type { DroppedRecords } from './core/share-partition.ts';
 import { parseShareKey, shareKey } from './core/share-store.ts';
 import { ChunkCache } from './record-source.ts';
 import { ShareLeader, type ShareLeaderOptions, type ShareTask } from './share-leader.ts';
 
 export interface ShareLeadersOptions
   extends Omit<ShareLeaderOptions, 'cache' | 'memory' | 'onDropped' | 'onTaskFailed'> {
-  readonly partitions: HostedPartitions;
   readonly logger: Logger;
   readonly controller: Pick<ControllerGateway, 'reportDroppedRecords'>;
 }
@@ -82,9 +80,9 @@ export class ShareLeaders {
     const known = this.#leaders.get(key);
     known?.refresh();
     if (known?.isClosed === false) return known;
-    const found = this.#findLed({ topicId, partition });
+    const found = this.#options.logs.findLed({ topicId, partition });
     if ('code' in found) return found;
-    const leader = new ShareLeader(queue, found, found.leadership, this.#options);
+    const leader = new ShareLeader(queue, found, this.#options);
     this.#leaders.set(key, leader);
     return leader;
   }
@@ -103,7 +101,7 @@ export class ShareLeaders {
 
   /** Translates an error of a share partition for a worker. */
   explain(leader: ShareLeader, caught: unknown): Failure {
-    const found = this.#findLed(leader.id);
+    const found = this.#options.logs.findLed(leader.id);
     if ('code' in found) return found;
     const { code, message } = HighwaterError.from(caught);
     if (workerErrors.includes(code)) return errorToFailure(caught);
@@ -121,18 +119,6 @@ export class ShareLeaders {
     }
     this.#needsOpening = true;
     this.#scheduleSweep();
-  }
-
-  #findLed({ topicId, partition }: PartitionId) {
-    const { partitions } = this.#options;
-    const ref = { topicId, topic: '', partition };
-    const found = partitions.find(ref);
-    if (found.kind === 'failed') return found.failure;
-    const { leadership } = found.replica;
-    if (leadership === undefined)
-      return createFailure('NOT_LEADER', { facts: partitions.leaderHint(ref) });
-    // A queue on `__queues` would feed itself.
-    return internalTopicFailure(found.topic.name) ?? { ...found, leadership };
   }
 
   #scheduleSweep(): void {
@@ -165,13 +151,13 @@ export class ShareLeaders {
   #openConfigured(): void {
     const {
       metadata: { image },
-      partitions,
+      logs,
     } = this.#options;
     for (const queue of image.queues.values())
       for (const topic of queue.settings.topics.flatMap((name) => topicNamed(image, name) ?? []))
         for (const partition of topic.partitions.keys()) {
-          const replica = partitions.replica(topic.topicId, partition);
-          if (replica?.isLeader) this.open(queue, replica);
+          const id = { topicId: topic.topicId, partition };
+          if (logs.isLeader(id)) this.open(queue, id);
         }
   }
 

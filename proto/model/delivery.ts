@@ -44,3 +44,8 @@ export interface Acknowledgement extends OffsetRange {
 export interface RefusedRange extends OffsetRange {
   readonly code: 'RECORD_FINISHED' | 'RECORD_NOT_ACQUIRED';
 }
+
+/** Unfinished records that were deleted from the log. Finished ones may lie between them. */
+export interface DroppedRecords extends OffsetRange {
+  readonly count: number;
+}

@@ -235,3 +235,12 @@ export function writeShortAscii(bytes: Uint8Array, source: string, at: number): 
   }
   return true;
 }
+
+/** A record that the broker encodes itself. */
+export interface PlainRecord {
+  readonly key?: Buffer | undefined;
+  readonly value?: Buffer | undefined;
+  readonly headers: readonly { readonly key: string; readonly value?: Buffer | undefined }[];
+  /** Defaults to the broker's wall clock. */
+  readonly timestamp?: number | undefined;
+}

@@ -48,3 +48,12 @@ export class DeadlineTimer {
     this.#armed = undefined;
   }
 }
+
+/** When to stop waiting, so that a specific error reaches the client before its own deadline. */
+export function responseDeadline(
+  { deadlineMs }: { readonly deadlineMs: number },
+  clock: Clock,
+): number {
+  const nowMs = clock.now();
+  return nowMs + 0.9 * (deadlineMs - nowMs);
+}

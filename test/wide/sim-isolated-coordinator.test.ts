@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { coordinatorPartition } from '../../broker/coordinator/runtime/coordinator-runtime.ts';
+import { coordinatorPartition } from '../../broker/cluster/metadata-source.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';

@@ -11,6 +11,7 @@ import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type {
@@ -28,12 +29,7 @@ import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import {
-  type ClientStream,
-  type RequestContext,
-  responseDeadline,
-  type StreamSession,
-} from '../request.ts';
+import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
 import { type DeleteRecordsRequest, deleteRecords } from './delete-records.ts';
 import {
   type ClusterDescription,

@@ -1,5 +1,6 @@
 import { offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Admission } from '../admission.ts';
 import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
@@ -8,7 +9,6 @@ import {
   type Failure,
   failureToError,
   type RequestContext,
-  responseDeadline,
   type StreamSession,
 } from '../request.ts';
 import { DelayedFetch, type FetchLimits } from './delayed-fetch.ts';

@@ -7,6 +7,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
 import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
@@ -21,13 +22,7 @@ import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-r
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, type PartitionRef, withLeaderHint } from '../hosted-partitions.ts';
-import {
-  errorToFailure,
-  type Failure,
-  failureToError,
-  type RequestContext,
-  responseDeadline,
-} from '../request.ts';
+import { errorToFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
 import type { GuardVerifier } from './guard-verifier.ts';
 import { authorizeLock } from './guard-verifier.ts';
 

@@ -6,6 +6,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
@@ -16,12 +17,7 @@ import {
   waitForRevision,
 } from '../../cluster/metadata-source.ts';
 import type { Admission } from '../admission.ts';
-import {
-  type ClientStream,
-  type RequestContext,
-  responseDeadline,
-  type StreamSession,
-} from '../request.ts';
+import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
 import {
   type BrokerStatus,
   deltaUpdate,

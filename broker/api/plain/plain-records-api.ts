@@ -16,6 +16,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
@@ -41,7 +42,7 @@ import type {
   WriteResult,
 } from '../produce/produce-request.ts';
 import { quotaBytes } from '../produce/produce-session.ts';
-import { createFailure, type Failure, type RequestContext, responseDeadline } from '../request.ts';
+import { createFailure, type Failure, type RequestContext } from '../request.ts';
 import { type FetchedPartition, type PartitionRecords, RecordDecoder } from './record-decoder.ts';
 
 /** Sends authorized requests to other brokers. Results are in request order. */

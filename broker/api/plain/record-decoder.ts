@@ -11,6 +11,7 @@ import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { decompressionLimit } from '../../../proto/records/compression/codecs.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
@@ -19,7 +20,6 @@ import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import type { PlainRecord } from '../produce/produce-request.ts';
 import { createFailure, type Failure, type RequestContext } from '../request.ts';
 
 export interface FetchedRecord extends PlainRecord {

@@ -15,7 +15,9 @@ import { limits } from '../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
@@ -41,7 +43,6 @@ import {
   type Failure,
   failureToError,
   type RequestContext,
-  responseDeadline,
   type StreamSession,
 } from '../request.ts';
 import {
@@ -54,7 +55,6 @@ import { type AwaitStoredRequest, type AwaitStoredResult, awaitStored } from './
 import { acceptRecords, validateHeader } from './batch-acceptance.ts';
 import type {
   PartitionWrite,
-  PlainRecord,
   ProduceRequest,
   ProduceResponse,
   WriteResult,

@@ -2,6 +2,7 @@ import type { Acks } from '../../../proto/model/acks.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
 import type { PartitionRef } from '../hosted-partitions.ts';
 import type { Failure } from '../request.ts';
@@ -49,14 +50,6 @@ export interface PartitionWrite extends PartitionRef {
   readonly verifyOnly?: boolean | undefined;
   /** If set, the write fails once a later holder of the lock has reached the partition. */
   readonly guard?: LockGuard | undefined;
-}
-
-export interface PlainRecord {
-  readonly key?: Buffer | undefined;
-  readonly value?: Buffer | undefined;
-  readonly headers: readonly { readonly key: string; readonly value?: Buffer | undefined }[];
-  /** Defaults to the broker's wall clock. */
-  readonly timestamp?: number | undefined;
 }
 
 export interface ProduceResponse {

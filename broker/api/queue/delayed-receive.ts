@@ -8,6 +8,7 @@ import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { AcquiredRange } from '../../../proto/model/delivery.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
 import type { SharePartition } from '../../queue/core/share-partition.ts';
@@ -16,7 +17,7 @@ import type { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
 import { mayRead } from '../fetch/read-scheduler.ts';
-import { type Failure, type RequestContext, responseDeadline } from '../request.ts';
+import { type Failure, type RequestContext } from '../request.ts';
 
 export interface ReceiveLimits extends Demand {
   /** Exceeded only by the first record. */

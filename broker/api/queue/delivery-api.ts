@@ -8,6 +8,7 @@ import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { Acknowledgement, RefusedRange } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
@@ -27,7 +28,6 @@ import {
   type Failure,
   failureToError,
   type RequestContext,
-  responseDeadline,
 } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
@@ -253,7 +253,10 @@ function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {
     );
 }
 
-/** Also truncates the reasons. They are copied, because a substring retains its whole source. */
+/**
+ * Rejects ranges that overlap or descend, and anything but `accept` in a transaction. Long reasons
+ * are truncated and copied, because a substring retains its whole source.
+ */
 function validateAcknowledgements(
   acknowledgements: readonly Acknowledgement[],
   isTransactional: boolean,

@@ -5,6 +5,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type {
   AdminChange,
   ControllerGateway,
@@ -15,9 +16,10 @@ import {
   waitForLatestMetadata,
   waitForRevision,
 } from '../../cluster/metadata-source.ts';
+import { requireQueue } from '../../queue/queue-progress.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import { type RequestContext, responseDeadline } from '../request.ts';
+import { type RequestContext } from '../request.ts';
 
 interface Dependencies {
   readonly admission: Admission;
@@ -47,14 +49,6 @@ export async function findQueue(
   const { metadata } = dependencies;
   if (!metadata.image.queues.has(name)) await waitForLatestMetadata(dependencies, context);
   return requireQueue(metadata.image, name);
-}
-
-export function requireQueue(image: MetadataImage, name: string): QueueImage {
-  const queue = image.queues.get(name);
-  if (queue !== undefined) return queue;
-  throw new HighwaterError('UNKNOWN_QUEUE', `queue "${name}" does not exist`, {
-    facts: { queue: name },
-  });
 }
 
 /** Applies and audits an authorized change, and resolves once this broker's metadata shows it. */

@@ -61,7 +61,10 @@ export class Replay {
   }
 }
 
-/** The new cluster may give the same ID to a producer, whose batches would then pass for duplicates. */
+/**
+ * Copies a batch without its producer ID, sequence and transactional flag. The new cluster may reuse
+ * that ID, and would treat the new producer's batches as duplicates.
+ */
 function withoutProducer(buffer: Buffer, { at, byteLength, attributes }: BatchHeader): Buffer {
   const batch = Buffer.from(buffer.subarray(at, at + byteLength));
   writeInt64(batch, -1, layout.producerId);

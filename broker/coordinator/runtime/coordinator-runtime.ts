@@ -92,11 +92,6 @@ export function internalTopic(
   return { name, partitions, config };
 }
 
-/** The partition of an internal topic that owns `key`, such as a group name. */
-export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
-  return shardOfKey(key, topic.partitions.size);
-}
-
 export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>> {
   readonly #definition: CoordinatorDefinition<Shard>;
   readonly #options: CoordinatorOptions;

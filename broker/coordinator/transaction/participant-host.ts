@@ -11,6 +11,7 @@ import { type ProducerId, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
@@ -21,7 +22,6 @@ import {
   partitionKey,
 } from '../group/core/group-state.ts';
 import type { GroupCoordinator } from '../group/group-coordinator.ts';
-import { coordinatorPartition } from '../runtime/coordinator-runtime.ts';
 import type { Participant, ParticipantKind, ProducerIdentity } from './core/transaction-state.ts';
 import { transactionCallTimeoutMs } from './methods.ts';
 

@@ -14,11 +14,11 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { ControllerClient } from '../../cluster/controller-client.ts';
+import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
 import {
   type CoordinatorOptions,
   CoordinatorRuntime,
-  coordinatorPartition,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import type { ShardOptions } from '../runtime/coordinator-shard.ts';

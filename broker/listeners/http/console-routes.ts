@@ -1,11 +1,11 @@
 /** The web console's routes: its static files, its live feed and its JSON API. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Client } from '../../../client/index.ts';
 import type { SessionResponse } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClientPool } from '../../console/client-pool.ts';
-import type { ConsoleClient } from '../../console/console-client.ts';
 import { createGroupsReader, readGroups } from '../../console/group-pages.ts';
 import type { LiveFeed, Viewer } from '../../console/live-feed.ts';
 import { actions, type Operation, queries } from '../../console/operations.ts';
@@ -123,7 +123,7 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
 /** Turns operations into handlers that share one limit on requests in flight. */
 function operationHandlers(
   clock: Clock,
-  clientFor: (request: IncomingMessage, principal: Principal) => Promise<ConsoleClient>,
+  clientFor: (request: IncomingMessage, principal: Principal) => Promise<Client>,
 ): (operation: Operation) => ApiHandler {
   let inFlight = 0;
   return (operation) => async (request, response, principal) => {

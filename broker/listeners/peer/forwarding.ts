@@ -16,20 +16,16 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import type { RpcCodec } from '../../../proto/runtime/rpc.ts';
-import { forwardingBroker, reserveShare } from '../../api/admission.ts';
+import { brokerContext, reserveShare } from '../../api/admission.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { FetchRequest } from '../../api/fetch/fetch-api.ts';
 import type { PartitionData } from '../../api/fetch/partition-reader.ts';
 import type { LeaderGateway } from '../../api/plain/plain-records-api.ts';
 import type { ProduceRequest, WriteResult } from '../../api/produce/produce-request.ts';
-import {
-  createFailure,
-  type Failure,
-  type RequestContext,
-  responseDeadline,
-} from '../../api/request.ts';
+import { createFailure, type Failure, type RequestContext } from '../../api/request.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type BrokerCaller,
@@ -58,14 +54,13 @@ const pendingPartitionBytes = 1024;
 
 /** Serves requests that other brokers forward to this one. */
 export function serveForwarded(api: BrokerApi, calls: BrokerCalls, clock: Clock): void {
-  const contextOf = ({ nodeId, deadlineMs }: BrokerCaller): RequestContext => ({
-    principal: forwardingBroker,
-    connection: `node ${nodeId}`,
-    deadlineMs,
-    // Link calls cannot be cancelled. Each request has its own timeout.
-    signal: new AbortController().signal,
-    soon: (callback) => clock.soon(callback),
-  });
+  const contextOf = ({ nodeId, deadlineMs }: BrokerCaller): RequestContext =>
+    brokerContext(clock, {
+      connection: `node ${nodeId}`,
+      deadlineMs,
+      // Link calls cannot be cancelled. Each request has its own timeout.
+      signal: new AbortController().signal,
+    });
   const [produce, fetch] = [produceHandler(api.produce), fetchHandler(api.fetch)];
   calls.handle(produceMethod, (request, caller) => produce(contextOf(caller), request));
   calls.handle(fetchMethod, (request, caller) => fetch(contextOf(caller), request));

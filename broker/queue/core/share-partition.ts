@@ -18,6 +18,7 @@
 import type {
   Acknowledgement,
   AcquiredRange,
+  DroppedRecords,
   RefusedRange,
 } from '../../../proto/model/delivery.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
@@ -83,13 +84,6 @@ export interface DyingRecord {
   readonly offset: Offset;
   readonly attempts: number;
   readonly reason: string;
-}
-
-/** Unfinished records that were deleted from the log. Finished ones may lie between them. */
-export interface DroppedRecords {
-  readonly firstOffset: Offset;
-  readonly lastOffset: Offset;
-  readonly count: number;
 }
 
 /** Delivery pauses at this many unwritten dead letters, because each holds its reason in memory. */

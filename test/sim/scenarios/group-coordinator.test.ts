@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
-import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
+import { coordinatorPartition } from '../../../broker/cluster/metadata-source.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { measureProgress } from '../../../broker/api/admin/descriptions.ts';
+import { coordinatorPartition } from '../../../broker/cluster/metadata-source.ts';
 import { readGroups } from '../../../broker/console/group-pages.ts';
-import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { measurementDeadline } from '../../../broker/replication/lag-measurement.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { startCluster } from './setup.ts';

@@ -1,6 +1,6 @@
 /** A simulated cluster with the topics `in` and `out`, for transaction scenarios. */
 
-import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
+import { coordinatorPartition } from '../../../broker/cluster/metadata-source.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { connectClient, createCluster } from './setup.ts';

@@ -1,0 +1,100 @@
+/**
+ * Serves the queues' reads and appends with the broker's ordinary read and write paths, so that
+ * memory limits, tiered storage and each topic's rules apply to them too.
+ */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { queueCallTimeoutMs } from '../../queue/methods.ts';
+import type { LogAccess, QueueLogs } from '../../queue/queue-logs.ts';
+import { brokerContext } from '../admission.ts';
+import type { FetchApi } from '../fetch/fetch-api.ts';
+import type { OffsetsApi } from '../fetch/offsets-api.ts';
+import { type HostedPartitions, internalTopicFailure, noTopicId } from '../hosted-partitions.ts';
+import type { BatchInspector } from '../inspect/batch-inspector.ts';
+import type { PlainRecordsApi } from '../plain/plain-records-api.ts';
+import { createFailure, failureToError, type RequestContext } from '../request.ts';
+
+interface Dependencies {
+  readonly clock: Clock;
+  readonly partitions: HostedPartitions;
+  readonly inspector: BatchInspector;
+  readonly fetch: FetchApi;
+  readonly offsets: OffsetsApi;
+  readonly plain: PlainRecordsApi;
+}
+
+export function brokerQueueLogs(dependencies: Dependencies): QueueLogs {
+  const { clock, partitions } = dependencies;
+  return {
+    isLeader: ({ topicId, partition }) => partitions.replica(topicId, partition)?.isLeader ?? false,
+    findLed({ topicId, partition }) {
+      const ref = { topicId, topic: '', partition };
+      const found = partitions.find(ref);
+      if (found.kind === 'failed') return found.failure;
+      const { topic, replica } = found;
+      const { leadership } = replica;
+      if (leadership === undefined)
+        return createFailure('NOT_LEADER', { facts: partitions.leaderHint(ref) });
+      // A queue on `__queues` would feed itself.
+      return internalTopicFailure(topic.name) ?? { topic: topic.name, replica, leadership };
+    },
+    open: (queue, signal) =>
+      logAccess(dependencies, () =>
+        brokerContext(clock, {
+          connection: `queue ${queue}`,
+          deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
+          signal,
+        }),
+      ),
+  };
+}
+
+function logAccess(
+  { fetch, inspector, offsets, plain }: Dependencies,
+  newContext: () => RequestContext,
+): LogAccess {
+  return {
+    async read({ topicId, partition }, from, maxBytes) {
+      const [data] = await fetch.fetch(newContext(), {
+        partitions: [{ topicId, topic: '', partition, offset: from, maxBytes }],
+        level: 'leader',
+        onDenied: 'fail-partition',
+        minBytes: 1,
+        maxBytes,
+        maxWaitMs: queueCallTimeoutMs,
+        maxResponseBytes: limits.maxRpcMessageBytes,
+      });
+      if (data?.failure !== undefined && data.batchBytes === 0) throw failureToError(data.failure);
+      return data?.batches ?? [];
+    },
+    async decompress(bytes, header) {
+      const result = await inspector.inspect({ bytes, header, keepsRecords: true });
+      if (result.kind !== 'error') return result.records;
+      const message = `cannot open the batch at offset ${header.baseOffset}: ${result.reason}`;
+      throw new HighwaterError(result.code, message);
+    },
+    async findOffset({ topicId, partition }, wanted) {
+      const targets = [wanted, 'latest'] as const;
+      const queries = targets.map((target) => ({ topicId, topic: '', partition, target }));
+      const results = await offsets.list(newContext(), queries, 'leader');
+      for (const { failure } of results) if (failure !== undefined) throw failureToError(failure);
+      const position = results[0]?.position ?? results[1]?.position;
+      invariant(position !== undefined, 'a log has a latest offset');
+      return position.offset;
+    },
+    async append(partition, records) {
+      const response = await plain.produce(newContext(), {
+        requestId: 0,
+        acks: 'all',
+        timeoutMs: queueCallTimeoutMs,
+        partitions: [{ ...partition, topicId: noTopicId, data: { records } }],
+        payload: Buffer.alloc(0),
+      });
+      const failure = response.partitions[0]?.failure;
+      if (failure !== undefined) throw failureToError(failure);
+    },
+  };
+}

@@ -1,0 +1,42 @@
+/** What queues need from the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
+
+import type { PartitionNumber } from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
+import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import type { PlainRecord } from '../../proto/records/record-writer.ts';
+import type { Failure } from '../api/request.ts';
+import type { PartitionId } from '../coordinator/group/core/group-state.ts';
+import type { Leadership, Partition } from '../replication/partition.ts';
+
+export interface QueueLogs {
+  /** Whether this broker leads a partition. Cheaper than `findLed`. */
+  isLeader(partition: PartitionId): boolean;
+  /** Returns a partition that this broker leads, or why a queue cannot read it here. */
+  findLed(partition: PartitionId): LedPartition | Failure;
+  /** Gives a queue access to the logs until `signal` aborts. */
+  open(queue: string, signal: AbortSignal): LogAccess;
+}
+
+export interface LedPartition {
+  readonly topic: string;
+  readonly replica: Partition;
+  readonly leadership: Leadership;
+}
+
+/** Reads and appends with the broker's own authority. Each call has a timeout. */
+export interface LogAccess {
+  /**
+   * Reads whole batches of a partition that this broker leads, from its disk or from tiered storage.
+   * Transaction markers and aborted records are hidden.
+   */
+  read(partition: PartitionId, from: Offset, maxBytes: number): Promise<readonly Buffer[]>;
+  /** Returns the uncompressed records of the batch at `header.at`, without blocking the event loop. */
+  decompress(bytes: Buffer, header: BatchHeader): Promise<Buffer>;
+  /** Looks up an end of the log or a timestamp. A timestamp after the last record means `latest`. */
+  findOffset(partition: PartitionId, target: 'earliest' | 'latest' | number): Promise<Offset>;
+  /** Appends one batch with `acks=all`, whichever broker leads the partition. */
+  append(
+    partition: { readonly topic: string; readonly partition: PartitionNumber },
+    records: readonly PlainRecord[],
+  ): Promise<void>;
+}
