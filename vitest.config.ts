@@ -1,77 +1,49 @@
+/** The test suites. A file's folder or suffix decides which one it belongs to: see docs/testing.md. */
 import { defineConfig } from 'vitest/config';
 
-/** Tests that mock a package, and so need module isolation. */
-const alone = [
-  'test/broker/storage/cleaner/missing-codec.test.ts',
-  'test/client/consumer/unreadable-batch.test.ts',
-  'test/proto/rpc/grpc/connector-dns.test.ts',
-];
+const minute = 60_000;
 
-/** `npm run test:searches`: the longest CPU-bound tests, which `npm test` excludes. */
-const searches = [
-  'test/broker/coordinator/group/group-shard.test.ts',
-  'test/broker/listeners/kafka/connection.test.ts',
-  'test/broker/security/permissions/permissions.test.ts',
-  'test/broker/storage/segment/segment-swap-crashes.test.ts',
-  'test/broker/storage/core/producer-state-scale.test.ts',
-  'test/broker/storage/flush/background-flusher.test.ts',
-  'test/broker/storage/randomized/randomized-log.test.ts',
-  'test/broker/storage/log/partition-log-longevity.test.ts',
-  'test/broker/storage/log/checkpointer-scale.test.ts',
-  'test/broker/console/group-pages.test.ts',
-  'test/broker/replication/replication-streams-scale.test.ts',
-  'test/broker/api/group/group-api-large.test.ts',
-  'test/broker/api/metadata/metadata-update.test.ts',
-  'test/broker/api/produce/pending-writes.test.ts',
-  'test/broker/api/queue/delivery-api.test.ts',
-  'test/broker/cli/backup-commands.test.ts',
-  'test/client/admin/core/spread-plan.test.ts',
-  'test/client/queue/queue-worker.test.ts',
-  'test/controller/state/core/machines.test.ts',
-  'test/controller/state/core/properties.test.ts',
-  'test/exhaustive/*.test.ts',
-  'test/fuzz/fuzz.test.ts',
-  'test/proto/codegen/bad-input.test.ts',
-  'test/proto/records/compression.test.ts',
-  'test/proto/records/open-batch.test.ts',
-  'test/scenario/raft/randomized.test.ts',
-  'test/scenario/replication/randomized.test.ts',
-  'test/sim/cluster/simulate.test.ts',
-  'test/sim/quorum/simulate.test.ts',
-  'test/sim/scenarios/*.test.ts',
-];
+/** The suites that have a folder of their own under `test/`, with the timeout of each test. */
+const folderSuites = {
+  integration: 5 * minute,
+  browser: 2 * minute,
+  disks: 2 * minute,
+  compat: 15 * minute,
+  soak: 75 * minute,
+};
+const slowFiles = 'test/**/*.slow.test.ts';
+const isolatedFiles = 'test/**/*.isolated.test.ts';
 
-/** The fast tests. Slower ones use vitest.wide.config.ts. */
 export default defineConfig({
   test: {
+    globalSetup: 'test/support/compile.ts',
     pool: 'forks',
-    // Most files spend half their time waiting for processes and timers, so run two on any machine.
+    // Many files wait for processes and timers, so run two even on two cores.
     maxWorkers: 2,
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
+    testTimeout: minute,
+    hookTimeout: minute,
     expect: { poll: { timeout: 20_000 } },
-    reporters: ['default'],
     projects: [
       {
         extends: true,
         test: {
-          name: 'tests',
+          name: 'fast',
           include: ['test/**/*.test.ts'],
-          exclude: [
-            'test/wide/**',
-            'test/soak/**',
-            'test/compat/**',
-            'test/browser/**',
-            'test/disks/**',
-            ...alone,
-            ...searches,
-          ],
-          // Modules hold no relevant state, and reloading them for each file doubles the run time.
+          exclude: [`test/{${Object.keys(folderSuites).join()}}/**`, slowFiles, isolatedFiles],
+          // Files share a process, because reloading the modules for each doubles the run time.
           isolate: false,
         },
       },
-      { extends: true, test: { name: 'alone', include: alone } },
-      { extends: true, test: { name: 'searches', include: searches, isolate: false } },
+      { extends: true, test: { name: 'isolated', include: [isolatedFiles] } },
+      {
+        extends: true,
+        test: { name: 'slow', include: [slowFiles], isolate: false, testTimeout: 5 * minute },
+      },
+      ...Object.entries(folderSuites).map(([name, testTimeout]) => ({
+        extends: true as const,
+        // Files run one at a time, because one cluster of processes keeps two cores busy.
+        test: { name, include: [`test/${name}/**/*.test.ts`], testTimeout, fileParallelism: false },
+      })),
     ],
   },
 });

@@ -1,4 +1,4 @@
-/** Smoke tests of failover. `test/wide` has the thorough ones. */
+/** Smoke tests of failover. `test/integration` has the thorough ones. */
 import { describe, expect, it } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { waitForLeader } from '../../broker/testing/cluster-view.ts';
