@@ -6,7 +6,6 @@
 import type { MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import { supportsFeature } from '../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { isRestoring } from '../../proto/model/restore.ts';
@@ -86,7 +85,7 @@ export class BackupWriter {
   /** Returns whether every copy succeeded. Never rejects. */
   async #run(kind: string, round: Round): Promise<boolean> {
     const image = this.#options.image();
-    if (!supportsFeature(image.featureLevel, 'tieredStorage')) return false;
+    if (image.clusterId === undefined) return false;
     const failures: HighwaterError[] = [];
     for (const copy of round(image)) {
       try {

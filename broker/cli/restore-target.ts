@@ -12,7 +12,6 @@ import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, type Revision } from '../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
@@ -33,7 +32,6 @@ export class ClientRestoreTarget implements RestoreTarget {
   readonly #limits: Required<CallLimits>;
 
   constructor(client: Client, cluster: ClusterInfo, signal: AbortSignal) {
-    requireFeature(cluster.featureLevel, 'tieredStorage');
     this.machineCount = new Set(cluster.brokers.map(({ node, machine }) => machine ?? node)).size;
     this.#client = client;
     this.#limits = { signal, timeoutMs };

@@ -40,7 +40,7 @@ export async function readBootstrapProposal(
   if (typeof cluster !== 'string' || !Array.isArray(voters)) return undefined;
   return {
     clusterId: clusterId(cluster),
-    featureLevel: Number(stored?.['featureLevel'] ?? 1),
+    featureLevel: Number(stored?.['featureLevel']),
     voters: voters.map((voter: { nodeId: number; storageId: string }) => ({
       nodeId: nodeId(voter.nodeId),
       storageId: storageId(voter.storageId),
@@ -56,7 +56,7 @@ export async function writeBootstrapProposal(
   const content = {
     storageId: localStorageId,
     clusterId: proposal.clusterId,
-    featureLevel: proposal.featureLevel ?? 1,
+    featureLevel: proposal.featureLevel,
     voters: proposal.voters.map((voter) => ({ ...voter })),
   };
   await writeCheckedFile(directory.fs, { directory: directory.path, name: 'formation' }, content);

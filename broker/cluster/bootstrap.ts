@@ -109,10 +109,8 @@ class Bootstrap {
       await this.#accept(request.formation);
     // A node that is being formatted must not report itself as empty.
     await this.#formatting;
-    const cluster = directory.identity?.clusterId;
-    return cluster === undefined
-      ? { storageId: localStorageId, featureMax: featureLevels.featureMax }
-      : { storageId: localStorageId, clusterId: cluster };
+    const { featureMax } = featureLevels;
+    return { storageId: localStorageId, clusterId: directory.identity?.clusterId, featureMax };
   }
 
   /** Contacts every voter once, then joins their cluster or proposes one if all are empty. */
@@ -171,7 +169,7 @@ class Bootstrap {
     const voters = [{ nodeId: self, storageId: localStorageId }, ...peers];
     const featureLevel = Math.min(
       featureLevels.featureMax,
-      ...Array.from(this.#emptyVoters.values(), ({ featureMax = 1 }) => featureMax),
+      ...Array.from(this.#emptyVoters.values(), ({ featureMax }) => featureMax),
     );
     const stored = await readBootstrapProposal(directory);
     const storages = new Set(stored?.voters.map((voter) => voter.storageId));

@@ -132,8 +132,10 @@ interface AdminChanges {
     replace?: boolean | undefined;
   }>;
   transferController: Change<{ nodeId: NodeId }, { nodeId: NodeId }>;
-  previewFeatures: AdminChanges['finaliseFeatures'];
-  finaliseFeatures: Change<{ level: number }, { level: number; hindrance?: string | undefined }>;
+  finaliseFeatures: Change<
+    { level: number; validateOnly?: boolean | undefined },
+    { level: number; hindrance?: string | undefined }
+  >;
 }
 
 /** A replica that could be elected, and what electing it would lose. */

@@ -66,9 +66,7 @@ export class EventJournalReader {
     const from = { fromSequence: this.#nextSequence, knownSequence: 0 };
     const page = await this.#source.read(node, { ...from, kind, subject, limit: maxPageEvents });
     this.#nextSequence = page.nextSequence;
-    // Controllers of an older version do not report their revision.
-    const revision = Math.max(page.revision, page.events.at(-1)?.revision ?? 0);
-    const end = { revision, sequence: page.nextSequence };
+    const end = { revision: page.revision, sequence: page.nextSequence };
     if (isEventBefore(this.#readTo, end)) this.#readTo = end;
     const events = page.events.filter((event) => !isEventBefore(event, this.#skipBefore));
     return { events, isCaughtUp: page.caughtUp, term };

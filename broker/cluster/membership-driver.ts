@@ -322,7 +322,7 @@ export class MembershipDriver {
   #onHeartbeatResponse(from: NodeId, sentMs: number, response: HeartbeatResponse): void {
     const { listener, clock } = this.#options;
     const { isActive, revision, nextStorageStamp, wallMs } = response;
-    if (wallMs !== undefined) listener.onTime({ from, wallMs, requestedMs: sentMs });
+    listener.onTime({ from, wallMs, requestedMs: sentMs });
     if (isActive) listener.onCommitted(revision);
     if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
     this.#step({ kind: 'heartbeat-response', from, sentMs, nowMs: clock.now(), response });

@@ -74,3 +74,9 @@ export function brokerShuttingDown(): HighwaterError {
 export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
   return shardOfKey(key, topic.partitions.size);
 }
+
+/** Throws a retriable error until the broker has metadata. An empty image would make everything look missing. */
+export function requireLoaded(image: MetadataImage): void {
+  if (image.clusterId === undefined)
+    throw new HighwaterError('LEADER_NOT_AVAILABLE', 'this broker is still starting; retry later');
+}

@@ -1,7 +1,6 @@
 /** Derives the inputs of a replica and the configuration of its log from the metadata image. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import {
-  isLeaving,
   isServing,
   mayJoinIsr,
   partitionMinIsr,
@@ -93,10 +92,8 @@ function sharedReplicas(image: MetadataImage, hosted: HostedPartition): readonly
   const built = replicas.map((node) => replicaMetadata(image, hosted, node));
   const last = lastReplicas.get(replicas);
   const isSame = last?.every(
-    ({ brokerEpoch: epoch, isEligible, isLeaving: leaves }, index) =>
-      epoch === built[index]?.brokerEpoch &&
-      isEligible === built[index].isEligible &&
-      leaves === built[index].isLeaving,
+    ({ brokerEpoch: epoch, isEligible }, index) =>
+      epoch === built[index]?.brokerEpoch && isEligible === built[index].isEligible,
   );
   if (last !== undefined && isSame === true) return last;
   lastReplicas.set(replicas, built);
@@ -114,7 +111,6 @@ function replicaMetadata(
     nodeId: node,
     brokerEpoch: broker?.brokerEpoch ?? brokerEpoch(0),
     isEligible: mayJoinIsr(image, hosted, node),
-    isLeaving: isLeaving(hosted.partition, node),
   };
 }
 

@@ -8,7 +8,7 @@ import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { EpochHistory, EpochStart } from './core/epoch-history.ts';
-import { isWellFormed, packProducers, readTrustedInt64 } from './core/packed-producers.ts';
+import { isWellFormed, readTrustedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction, TransactionSnapshot } from './core/transaction-index.ts';
 
@@ -236,33 +236,32 @@ function decodeEpochs(bytes: Buffer): EpochHistory {
   return epochs;
 }
 
-const snapshotVersions = { plain: 1, transactional: 2 } as const;
-const snapshotHeaderBytes = 21;
-/** An entry for producer ID -1. Older builds keep it without ever looking it up. */
-const forgottenMark = packProducers([
-  { producerId: -1, epoch: -1, lastTimestamp: Number.MAX_SAFE_INTEGER, batches: [] },
-]).bytes;
+const snapshotFlags = { hasTransactions: 1, hasForgotten: 2 } as const;
+const snapshotHeaderBytes = 22;
 
 /**
  * | bytes | field |
  * |---|---|
- * | 1 | version: 2 if the log has held a transaction, otherwise 1 |
+ * | 1 | version, 1 |
+ * | 1 | flags: 1 the log has held a transaction, 2 producers were forgotten |
  * | 8, 8 | end offset covered, largest timestamp in the log |
  * | 4 | number of producers |
- * | … | only in version 2: the transactions, as in `encodeTransactions` |
- * | … | the producers, as in `core/packed-producers.ts`; ID -1 comes first if any were forgotten |
+ * | … | only with flag 1: the transactions, as in `encodeTransactions` |
+ * | … | the producers, as in `core/packed-producers.ts` |
  * | 4 | CRC-32C of the preceding bytes |
  */
 export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
   const { producers, transactions } = snapshot;
   const header = Buffer.allocUnsafe(snapshotHeaderBytes);
-  header[0] = transactions === undefined ? snapshotVersions.plain : snapshotVersions.transactional;
-  writeInt64(header, snapshot.endOffset, 1);
-  writeInt64(header, snapshot.largestTimestamp, 9);
-  const mark = snapshot.hasForgotten ? [forgottenMark] : [];
-  header.writeUInt32BE(mark.length + producers.count, 17);
+  header[0] = version;
+  header[1] =
+    (transactions === undefined ? 0 : snapshotFlags.hasTransactions) |
+    (snapshot.hasForgotten ? snapshotFlags.hasForgotten : 0);
+  writeInt64(header, snapshot.endOffset, 2);
+  writeInt64(header, snapshot.largestTimestamp, 10);
+  header.writeUInt32BE(producers.count, 18);
   const section = transactions === undefined ? [] : [encodeTransactions(transactions)];
-  return withChecksum([header, ...section, ...mark, producers.bytes]);
+  return withChecksum([header, ...section, producers.bytes]);
 }
 
 /**
@@ -271,22 +270,22 @@ export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
  */
 export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   const end = bytes.length - 4;
-  if (end < snapshotHeaderBytes || !hasValidChecksum(bytes)) return undefined;
+  if (end < snapshotHeaderBytes || bytes[0] !== version || !hasValidChecksum(bytes))
+    return undefined;
   const body = bytes.subarray(snapshotHeaderBytes, end);
-  const section =
-    bytes[0] === snapshotVersions.transactional ? decodeTransactions(body) : undefined;
-  if (section === undefined && bytes[0] !== snapshotVersions.plain) return undefined;
-  const producers = { count: bytes.readUInt32BE(17), bytes: section?.rest ?? body };
+  const has = (flag: number): boolean => (bytes.readUInt8(1) & flag) !== 0;
+  const section = has(snapshotFlags.hasTransactions)
+    ? decodeTransactions(body)
+    : { transactions: undefined, rest: body };
+  if (section === undefined) return undefined;
+  const producers = { count: bytes.readUInt32BE(18), bytes: section.rest };
   if (!isWellFormed(producers)) return undefined;
-  const hasMark = forgottenMark.equals(producers.bytes.subarray(0, forgottenMark.length));
   return {
-    endOffset: readTrustedInt64(bytes, 1),
-    largestTimestamp: readTrustedInt64(bytes, 9),
-    producers: hasMark
-      ? { count: producers.count - 1, bytes: producers.bytes.subarray(forgottenMark.length) }
-      : producers,
-    hasForgotten: hasMark || undefined,
-    transactions: section?.transactions,
+    endOffset: readTrustedInt64(bytes, 2),
+    largestTimestamp: readTrustedInt64(bytes, 10),
+    producers,
+    hasForgotten: has(snapshotFlags.hasForgotten) || undefined,
+    transactions: section.transactions,
   };
 }
 

@@ -118,7 +118,6 @@ export function findBlockedReplicas(
   node: NodeId,
   fullNodes: readonly NodeId[] = [],
 ): BlockedReplica[] {
-  if (!view.reportsReassignments) return [];
   return [...view.topicsById.values()].flatMap((topic) =>
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))

@@ -3,9 +3,7 @@ import type { ChangeVoterRequest } from '../../proto/generated/highwater/v1/admi
 import {
   adminService,
   type DescribeClusterResponse,
-  type ElectLeaderRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import {
@@ -18,7 +16,7 @@ import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import { findBlockedLeaderships, findBlockedReplicas } from './blockers.ts';
 import {
   type DrainProgress,
-  fetchBestView,
+  fetchView,
   findFullDisks,
   type PartitionRef,
   type RemovalProgress,
@@ -218,7 +216,7 @@ export class ClusterAdmin {
     );
     const context = { calls: this.#calls, metadata: this.#metadata };
     // The removal has started, so a failed metadata refresh must not fail the call.
-    const view = await fetchBestView(context, limits).catch(() => this.#metadata.view);
+    const view = await fetchView(context, limits).catch(() => this.#metadata.view);
     return {
       replicasLeft,
       kept: findBlockedReplicas(view, nodeId, await findFullDisks(this.#calls, view, limits)),
@@ -236,7 +234,6 @@ export class ClusterAdmin {
       dryRun: options.dryRun ?? false,
       expectedCandidates: (options.expectedCandidates ?? []).map(validateNodeId),
     };
-    await this.#checkExpectedCandidates(request, options);
     const { candidates, hindrance: blockedReason } = await this.#calls.change(
       adminService.electLeader,
       request,
@@ -304,35 +301,6 @@ export class ClusterAdmin {
       limits,
     );
     return { level: response.level, blockedReason: response.hindrance };
-  }
-
-  /**
-   * Repeats the controller's `expectedCandidates` check. Older brokers and controllers ignore that
-   * field and would run the election, losing the unresponsive replica's records. Only the controller
-   * can catch a replica that fails after this check.
-   */
-  async #checkExpectedCandidates(request: ElectLeaderRequest, limits: CallLimits): Promise<void> {
-    const { topic, partition, unclean, dryRun, expectedCandidates } = request;
-    if (!unclean || dryRun || expectedCandidates.length === 0) return;
-    const preview = {
-      ...request,
-      requestId: this.#calls.requestId(),
-      unclean: false,
-      dryRun: true,
-    };
-    const { candidates } = await this.#calls.call(adminService.electLeader, preview, limits);
-    if (candidates.length === 0) {
-      // Either the partition has a leader, or no replica has responded yet.
-      await this.#calls.catchUp(limits);
-      if (this.#metadata.view.topicsByName.get(topic)?.partitions[partition]?.leader !== undefined)
-        return;
-    }
-    const responded = candidates.map(({ nodeId }) => nodeId);
-    const silent = expectedCandidates.filter((node) => !responded.includes(node)).join(',');
-    if (silent === '') return;
-    const subject = silent.includes(',') ? `brokers ${silent} have` : `broker ${silent} has`;
-    const text = `${topic}/${partition}: expected candidate ${subject} not responded; use a dry run to see the available candidates`;
-    throw new HighwaterError('INVALID_REQUEST', text, { facts: { silent } });
   }
 
   async #changeVoter(

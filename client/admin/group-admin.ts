@@ -136,8 +136,6 @@ interface PageRequest {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Older brokers send no type, and have only this one. */
-const defaultGroupType = 'consumer';
 const defaultTimeoutMs = 30_000;
 /** A live broker responds immediately, and a dead one is fenced within this time. */
 const defaultListTimeoutMs = 10_000;
@@ -180,8 +178,7 @@ export class GroupAdmin {
         continue;
       }
       for (const page of pages)
-        for (const summary of page.groups)
-          groups.set(summary.group, { ...summary, type: summary.type || defaultGroupType });
+        for (const summary of page.groups) groups.set(summary.group, summary);
       after = nextCursor(pages);
     }
     return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
@@ -326,7 +323,7 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
   const { group, state, generation, assignor, members } = response;
   return withJson({
     group,
-    type: response.type || defaultGroupType,
+    type: response.type,
     protocolType: response.protocolType,
     state,
     generation: BigInt(generation),

@@ -5,18 +5,10 @@
  */
 
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
-import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
-import {
-  addressOf,
-  applyUpdate,
-  type ClusterView,
-  emptyView,
-  type TopicView,
-} from '../metadata/cluster-view.ts';
+import { addressOf, type ClusterView, type TopicView } from '../metadata/cluster-view.ts';
 import { validateNodeId } from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import {
@@ -93,7 +85,7 @@ export async function listReassignments(
   context: AdminContext,
   limits?: CallLimits,
 ): Promise<readonly ReassignmentInfo[]> {
-  const view = await fetchViewWithReassignments(context, limits);
+  const view = await fetchView(context, limits);
   const fullNodes = await findFullDisks(context.calls, view, limits);
   return sortedTopics(view).flatMap((topic) =>
     topic.partitions.filter(isReassigning).map((partition) => ({
@@ -114,7 +106,7 @@ export async function listLaggingReplicas(
   limits?: CallLimits,
 ): Promise<readonly LaggingReplica[]> {
   const nodeId = validateNodeId(node);
-  return sortedTopics(await fetchBestView(context, limits)).flatMap(({ name, partitions }) =>
+  return sortedTopics(await fetchView(context, limits)).flatMap(({ name, partitions }) =>
     partitions
       .filter((state) => targetReplicas(state).includes(nodeId) && !state.isr.includes(nodeId))
       .map(({ partition, leader }) => ({ topic: name, partition, leader })),
@@ -134,7 +126,7 @@ export async function fetchSpreadPlan(
   context: AdminContext,
   limits?: CallLimits,
 ): Promise<SpreadPlan> {
-  const view = await fetchViewWithReassignments(context, limits);
+  const view = await fetchView(context, limits);
   const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader));
   const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
     partitions.every(hasOrExpectsLeader),
@@ -176,37 +168,13 @@ function hasOrExpectsLeader({ leader, isr, replicas }: TopicView['partitions'][n
   return leader !== undefined || isr.length === replicas.length;
 }
 
-/**
- * Returns current metadata that includes reassignment state. Older brokers omit that state, so a
- * running reassignment would look complete, with both old and new replicas as its target. A cached
- * view that came from such a broker is fetched again in full.
- */
-async function fetchViewWithReassignments(
+/** Returns metadata that includes every change committed before the call. */
+export async function fetchView(
   { calls, metadata }: AdminContext,
   limits?: CallLimits,
 ): Promise<ClusterView> {
   await calls.catchUp(limits);
-  if (metadata.view.reportsReassignments) return metadata.view;
-  const request = { topics: [], minRevision: metadata.view.revision, linearizable: true };
-  const update = await calls.call(metadataService.getMetadata, request, limits);
-  if (update.tellsMoves) return applyUpdate(emptyView, update);
-  throw new HighwaterError(
-    'UNSUPPORTED_VERSION',
-    'the connected broker runs an older version that does not report reassignments; upgrade it or connect to another broker',
-  );
-}
-
-/** Like `fetchViewWithReassignments`, but falls back to the cached view with an older broker. */
-export async function fetchBestView(
-  context: AdminContext,
-  limits?: CallLimits,
-): Promise<ClusterView> {
-  try {
-    return await fetchViewWithReassignments(context, limits);
-  } catch (caught) {
-    if (HighwaterError.from(caught).code === 'UNSUPPORTED_VERSION') return context.metadata.view;
-    throw caught;
-  }
+  return metadata.view;
 }
 
 function sortedTopics({ topicsById }: ClusterView): TopicView[] {
@@ -220,7 +188,7 @@ export async function getLeavingProgress(
   limits?: CallLimits,
 ): Promise<LeavingProgress> {
   const nodeId = validateNodeId(node);
-  const view = await fetchBestView(context, limits);
+  const view = await fetchView(context, limits);
   const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
   const isFenced = view.brokers.get(nodeId)?.fenced !== false;
   return {

@@ -103,7 +103,7 @@ export class LockAdmin {
    * @throws `LOCK_LOST` if the token does not hold the lock.
    */
   async release(holder: LockGuard, limits: CallLimits = {}): Promise<void> {
-    const guard = resolveGuard(this.#context, holder);
+    const guard = resolveGuard(holder);
     if (guard === undefined) throw invalidRequest('release: expected the name and token of a lock');
     try {
       await this.#router.call(guard.name, lockService.revokeLock, guard, this.#resolve(limits));

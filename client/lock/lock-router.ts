@@ -4,7 +4,6 @@
  */
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { shardOfKey } from '../../proto/records/shard-of-key.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
@@ -81,7 +80,6 @@ export class LockRouter {
       metadata,
       log,
     } = this.#context;
-    requireFeature(metadata.view.featureLevel, 'locks');
     const backoff = new Backoff(retryDelays, random);
     const startMs = clock.now();
     let mayHaveBeenApplied = false;

@@ -1,7 +1,6 @@
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { CallLimits } from '../admin/admin-calls.ts';
@@ -68,7 +67,7 @@ export class Lock implements LockGuard, AsyncDisposable {
       runtime: { clock },
     } = this.#context;
     const name = typeof topic === 'string' ? topic : topic.name;
-    const guard = resolveGuard(this.#context, this);
+    const guard = resolveGuard(this);
     const deadlineMs = clock.now() + (limits.timeoutMs ?? defaultFenceTimeoutMs);
     const remaining = (): CallLimits => ({ ...limits, timeoutMs: deadlineMs - clock.now() });
     // The cached metadata may lack a partition to which an earlier holder already writes.
@@ -117,18 +116,13 @@ export class Lock implements LockGuard, AsyncDisposable {
 }
 
 /** Validates and copies a guard. Throws LOCK_LOST for a lock that is already known to be lost. */
-export function resolveGuard(
-  { metadata }: ClientContext,
-  guard: LockGuard | undefined,
-): LockGuard | undefined {
+export function resolveGuard(guard: LockGuard | undefined): LockGuard | undefined {
   if (guard === undefined) return undefined;
   if (typeof guard?.token !== 'bigint' || BigInt.asUintN(64, guard.token) !== guard.token)
     throw invalidRequest(
       'guard: expected a lock, or its name and its token as an unsigned 64-bit bigint',
     );
   checkLockName(guard.name);
-  // An older broker would ignore the guard and accept the write.
-  requireFeature(metadata.view.featureLevel, 'locks');
   if (guard instanceof Lock && !guard.isHeld) guard.signal.throwIfAborted();
   return { name: guard.name, token: guard.token };
 }

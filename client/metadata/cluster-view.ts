@@ -28,25 +28,19 @@ export interface TopicView {
 export interface ClusterView {
   readonly clusterId: string;
   readonly revision: Revision;
-  /** The cluster's finalized feature level, or 0 before the first update. */
-  readonly featureLevel: number;
   readonly brokers: ReadonlyMap<NodeId, Broker>;
   readonly topicsById: ReadonlyMap<TopicId, TopicView>;
   readonly topicsByName: ReadonlyMap<string, TopicView>;
   readonly controller: NodeId | undefined;
-  /** False if any part came from an older broker that does not report reassignment details. */
-  readonly reportsReassignments: boolean;
 }
 
 export const emptyView: ClusterView = {
   clusterId: '',
   revision: revision(0),
-  featureLevel: 0,
   brokers: new Map(),
   topicsById: new Map(),
   topicsByName: new Map(),
   controller: undefined,
-  reportsReassignments: false,
 };
 
 /** Returns the updated view, or the same object if the update contains nothing new. */
@@ -69,12 +63,10 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
   return {
     clusterId: update.clusterId === '' ? view.clusterId : update.clusterId,
     revision: update.revision,
-    featureLevel: update.featureLevel ?? 1,
     brokers,
     topicsById,
     topicsByName: new Map(Array.from(topicsById.values(), (topic) => [topic.name, topic])),
     controller,
-    reportsReassignments: update.tellsMoves && (update.isSnapshot || view.reportsReassignments),
   };
 }
 

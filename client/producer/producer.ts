@@ -152,7 +152,7 @@ export class Producer implements AsyncDisposable {
     try {
       this.#validate(record, signal);
       const acks = resolveAcks(options, this.#settings.acks, 'send');
-      const guard = resolveGuard(this.#context, options?.guard);
+      const guard = resolveGuard(options?.guard);
       const result = this.#accumulator.tryAppend(record, acks, guard);
       if (typeof result === 'string') {
         this.#accumulator.defer(
@@ -199,7 +199,7 @@ export class Producer implements AsyncDisposable {
 
   #sendBatch(records: readonly ProducerRecord[], options: SendBatchOptions): Promise<SentBatch> {
     const acks = resolveAcks(options, this.#settings.acks, 'sendBatch');
-    const guard = resolveGuard(this.#context, options.guard);
+    const guard = resolveGuard(options.guard);
     const group = new SendBatchWaiter(records.length);
     const { signal, expectedOffset } = options;
     const expected = expectedOffset === undefined ? undefined : validateOffset(expectedOffset);
@@ -319,7 +319,7 @@ export class Producer implements AsyncDisposable {
             this.#tracing?.propagate(record) ?? record,
             acks,
             group,
-            resolveGuard(this.#context, options.guard),
+            resolveGuard(options.guard),
           ),
         flush: () => this.flush(),
       },

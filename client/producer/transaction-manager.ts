@@ -11,7 +11,6 @@
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import { transactionService } from '../../proto/generated/highwater/v1/transaction.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { anonymousTransactionPrefix } from '../../proto/model/transactional-id.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -129,9 +128,8 @@ export class TransactionManager {
   }
 
   async #begin(): Promise<TransactionRef> {
-    const { metadata, runtime } = this.#context;
+    const { runtime } = this.#context;
     if (this.#ref !== undefined && runtime.clock.now() < this.#usableUntilMs) return this.#ref;
-    requireFeature(metadata.view.featureLevel, 'transactions');
     const { transactionTimeoutMs, deliveryTimeoutMs } = this.#options;
     const request = {
       transactionalId: this.#transactionalId,

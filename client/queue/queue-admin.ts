@@ -4,7 +4,6 @@ import {
   queueService,
 } from '../../proto/generated/highwater/v1/queue.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { type QueueSettings, readQueueSettings } from '../../proto/model/queue-settings.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { CallLimits } from '../admin/admin-calls.ts';
@@ -123,7 +122,7 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
   return {
     async createQueue(spec, limits) {
       const { name, ifNotExists = false, ...options } = validateOptions(spec, 'queue');
-      checkRequest(context, name);
+      checkQueueName(name);
       const config = new Map([...creationDefaults, ...toSettingChanges(options).set]);
       try {
         await calls.change(
@@ -136,7 +135,7 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
       }
     },
     async alterQueue(name, changes, limits) {
-      checkRequest(context, name);
+      checkQueueName(name);
       await calls.change(
         queueService.alterQueue,
         { requestId: calls.requestId(), name, ...toSettingChanges(changes) },
@@ -144,7 +143,6 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
       );
     },
     async listQueues(limits) {
-      requireFeature(context.metadata.view.featureLevel, 'queues');
       const found: QueueSummary[] = [];
       for (;;) {
         const page = await calls.call(
@@ -179,10 +177,9 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
   };
 }
 
-function checkRequest({ metadata }: ClientContext, name: string): void {
+function checkQueueName(name: string): void {
   if (typeof name !== 'string')
     throw invalidRequest(`queue name ${formatValue(name)}: expected a string`);
-  requireFeature(metadata.view.featureLevel, 'queues');
 }
 
 function callCoordinator<Request extends { readonly name: string }, Response>(
@@ -191,7 +188,7 @@ function callCoordinator<Request extends { readonly name: string }, Response>(
   request: Request,
   limits: CallLimits = {},
 ): Promise<Response> {
-  checkRequest(context, request.name);
+  checkQueueName(request.name);
   return withGroupCoordinator(context, request.name, limits, (coordinator, timeoutMs) =>
     coordinator.call(method, request, timeoutMs),
   );

@@ -1,6 +1,5 @@
 /** The public API of a queue worker: handlers, iteration and shutdown. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
 import { isRetriable } from '../errors.ts';
@@ -98,7 +97,6 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     onClosed: () => void,
   ) {
     const settings = workerSettings(queue, options);
-    requireFeature(context.metadata.view.featureLevel, 'queues');
     this.#context = {
       ...context,
       queue,

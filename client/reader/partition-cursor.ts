@@ -115,7 +115,7 @@ export class PartitionCursor {
   /** Advances past received batches. Throws POSITION_LOST if they do not continue the log. */
   advance(fetched: PartitionBatches, headers: readonly BatchHeader[], isolation: Isolation): void {
     this.#checkEpochs(headers);
-    const { highWatermark, lastStableOffset = highWatermark } = fetched;
+    const { highWatermark, lastStableOffset } = fetched;
     this.#visibleEnd = isolation === 'committed' ? lastStableOffset : highWatermark;
     if (headers.length > 0) {
       this.#next = fetched.nextOffset;

@@ -10,7 +10,6 @@ import type { Random } from '../../proto/runtime/random.ts';
 import { decideAcls, decideQuota, decideUser } from '../state/core/access.ts';
 import { decideIntent } from '../state/core/brokers/intents.ts';
 import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
-import { decided } from '../state/core/decision.ts';
 import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
 import { decideElectLeader } from '../state/core/elections/operator-election.ts';
 import { decideAlterQueue, decideCreateQueue, decideDeleteQueue } from '../state/core/queues.ts';
@@ -142,15 +141,6 @@ function clusterHandlers({
     adminHandler(
       adminService.finaliseFeatures,
       (image, request) => decideFeatureLevel(image, request.level, voterLevels()),
-      (response) => response,
-    ),
-    // A method of its own, because an older controller would ignore `validate_only` and finalize.
-    adminHandler(
-      adminService.previewFeatures,
-      (image, request) => {
-        const outcome = decideFeatureLevel(image, request.level, voterLevels());
-        return outcome.kind === 'rejected' ? outcome : decided(outcome.response);
-      },
       (response) => response,
     ),
   ];

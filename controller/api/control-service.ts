@@ -23,6 +23,7 @@ import {
 } from '../../proto/link/control-methods.ts';
 import type { LinkService } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
@@ -71,7 +72,9 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.promiseAnswers, (request) =>
         acceptElectionReports(options, request),
       ),
-      controlHandler(controlMethods.meet, () => Promise.resolve(options.identity)),
+      controlHandler(controlMethods.meet, () =>
+        Promise.resolve({ ...options.identity, featureMax: featureLevels.featureMax }),
+      ),
       brokerMethod(controlMethods.allocateProducerIds, (request) =>
         allocateProducerIds(options, request),
       ),

@@ -17,7 +17,6 @@ import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { Voter as MetadataVoter } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { requireFeature } from '../../proto/model/feature-levels.ts';
 import { formatHostPort, parseHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
@@ -125,8 +124,7 @@ export class VoterChanges {
    * retry after a failure in between finds only the addition left to do.
    */
   async #replace(request: ChangeVoterRequest): Promise<void> {
-    const { quorum, image, clock } = this.#options;
-    requireFeature(image().featureLevel, 'adminOptions');
+    const { quorum, clock } = this.#options;
     const successor = await this.#resolveVoter(request);
     const { voters, lastContactAt } = quorum.status;
     const old = voters.find(({ nodeId, id }) => nodeId === successor.nodeId && id !== successor.id);

@@ -12,7 +12,7 @@ import type { QuorumStore } from '../raft/store.ts';
  */
 export async function bootstrapCluster(
   store: QuorumStore,
-  { clusterId, featureLevel = 1 }: Pick<Formation, 'clusterId' | 'featureLevel'>,
+  { clusterId, featureLevel }: Pick<Formation, 'clusterId' | 'featureLevel'>,
   voters: readonly Voter[],
 ): Promise<void> {
   const bootstrapTerm = term(1);

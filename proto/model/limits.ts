@@ -7,8 +7,10 @@ export const limits = {
 
   /** The largest record batch that a topic can allow. It must fit in one gRPC message. */
   maxBatchBytes: 10 * MiB,
-  /** Builds for feature level 1 treat a larger batch as corrupt, so brokers never build one. */
-  maxLevelOneBatchBytes: 8 * MiB,
+  /** The largest batch that a coordinator writes to its internal topic. */
+  maxCoordinatorBatchBytes: 8 * MiB,
+  /** The largest request that a broker forwards to a partition's leader. */
+  maxForwardedRequestBytes: 8 * MiB,
   /** Default size limit of a message to a client. Stock gRPC clients accept up to 4 MiB. */
   maxClientMessageBytes: 4 * MiB - 64 * KiB,
   /** The server rejects a larger gRPC message before buffering it. */

@@ -244,35 +244,6 @@ export function validateTopicSetting(name: string, value: string): SettingError 
   return 'expected' in setting ? setting : validateSetting(setting, value);
 }
 
-const levelOneNames = new Set([
-  'cleanup.policy',
-  'delete.retention.ms',
-  'flush',
-  'max.message.bytes',
-  'min.cleanable.dirty.ratio',
-  'min.compaction.lag.ms',
-  'min.insync.replicas',
-  'replica.lag.time.max.ms',
-  'retention.bytes',
-  'retention.ms',
-  'segment.bytes',
-  'segment.ms',
-  'semi.sync.on.timeout',
-  'semi.sync.replicas',
-  'semi.sync.timeout.ms',
-  'unclean.recovery',
-]);
-
-/**
- * Whether a node at feature level 1 understands a valid setting. It would use the default in place
- * of any other, and so delete records after a week despite a `retention.ms` of 2^63 - 1.
- */
-export function isLevelOneSetting(name: string, value: string): boolean {
-  const max = name === 'max.message.bytes' ? limits.maxLevelOneBatchBytes : unlimited;
-  const isLargeNumber = value.length > String(unlimited).length || Number(value) > max;
-  return levelOneNames.has(name) && !isLargeNumber;
-}
-
 /** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
 export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSettings {
   const text = (name: string): string => {

@@ -192,6 +192,7 @@ class TailLossModel {
         verifiedEpoch: leaderEpoch(verifiedEpoch),
         storedEnd: offset(log.length),
         isSuspect: false,
+        logStart: offset(0),
       };
     });
     const verdict = evaluateElection(

@@ -137,11 +137,6 @@ async function plainCalls(leader: string): Promise<void> {
       { deadlineMs },
     );
     await channel.unary(
-      adminService.previewFeatures,
-      { requestId: 'preview', level: 0 },
-      { deadlineMs },
-    );
-    await channel.unary(
       adminService.alterBroker,
       { requestId: 'throttle', set: new Map([[leaderRateSetting, '1000000']]), reset: [] },
       { deadlineMs },

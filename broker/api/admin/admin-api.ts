@@ -6,7 +6,6 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
@@ -23,7 +22,11 @@ import type {
   EventPage,
   VoterLiveness,
 } from '../../cluster/controller-gateway.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
+import {
+  type MetadataSource,
+  requireLoaded,
+  waitForLatestMetadata,
+} from '../../cluster/metadata-source.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
@@ -90,20 +93,7 @@ const requiredPermission: {
   reassignPartition: alterCluster,
   changeVoter: alterCluster,
   transferController: alterCluster,
-  previewFeatures: alterCluster,
   finaliseFeatures: alterCluster,
-};
-
-/** Whether a request has options that a level-1 controller would ignore, and so do something else. */
-const hasLevelTwoOptions: {
-  readonly [Kind in ClusterChangeKind]?: (request: AdminChange<Kind>) => boolean;
-} = {
-  createTopic: ({ takeover }) => takeover !== undefined,
-  deleteTopic: ({ topicId }) => topicId !== undefined,
-  alterTopic: ({ resetOthers, lists, validateOnly }) =>
-    resetOthers === true || lists !== undefined || validateOnly === true,
-  addPartitions: ({ assignment, validateOnly }) =>
-    assignment !== undefined || validateOnly === true,
 };
 
 const newTopicSettings: {
@@ -158,8 +148,6 @@ export class AdminApi {
         context,
         request as AdminChange<'createTopic' | 'alterTopic'>,
       );
-    if (hasLevelTwoOptions[kind]?.(request) === true)
-      requireFeature(this.#options.metadata.image.featureLevel, 'adminOptions');
     return admission.audited(context, kind, request, () =>
       this.#options.controller.change(kind, request, context),
     );
@@ -272,7 +260,7 @@ export class AdminApi {
     // Restored batches bypass quotas and carry their own append times, so writing is not enough.
     admission.authorize(context, ...alterCluster());
     admission.authorize(context, 'write', { kind: 'topic', name: request.topic });
-    requireFeature(metadata.image.featureLevel, 'tieredStorage');
+    requireLoaded(metadata.image);
     return admission.audited(context, 'restoreRecords', request, () =>
       restoreRecords(this.#options, request, responseDeadline(context, clock)),
     );
@@ -388,7 +376,7 @@ export class AdminApi {
     { validateOnly }: AdminChange<'createTopic' | 'alterTopic'>,
   ): Promise<void> {
     const { metadata, remoteStorage, nodeId } = this.#options;
-    requireFeature(metadata.image.featureLevel, 'tieredStorage');
+    requireLoaded(metadata.image);
     if (remoteStorage === undefined) {
       const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
       throw new HighwaterError('INVALID_CONFIG', message, {

@@ -137,6 +137,7 @@ export function unreadable(read: PartitionRead, failure: Failure): PartitionData
     batches: [],
     batchBytes: 0,
     highWatermark: offset(0),
+    lastStableOffset: offset(0),
     logStartOffset: offset(0),
     nextOffset: read.offset,
     nextEpoch: read.offsetEpoch,

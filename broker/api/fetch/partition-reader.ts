@@ -67,8 +67,7 @@ export interface PartitionData {
   readonly batches: readonly Buffer[];
   readonly batchBytes: number;
   readonly highWatermark: Offset;
-  /** Absent in the results of a broker that predates transactions. */
-  readonly lastStableOffset?: Offset | undefined;
+  readonly lastStableOffset: Offset;
   /** With `listsAborts`: the aborted transactions among the batches, if there are any. */
   readonly aborted?: readonly AbortedTransaction[] | undefined;
   readonly logStartOffset: Offset;

@@ -5,7 +5,6 @@
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ClassicView } from '../../coordinator/group/classic-groups.ts';
@@ -143,12 +142,8 @@ export class MembershipApi {
   }
 
   #shard(context: RequestContext, group: string): GroupShard {
-    const { coordinator, metadata } = this.#options;
     this.#authorize(context, group);
-    // First, so that a broker without metadata redirects the client instead of refusing it.
-    const shard = coordinator.shardFor(group);
-    requireFeature(metadata.image.featureLevel, 'kafkaGroups');
-    return shard;
+    return this.#options.coordinator.shardFor(group);
   }
 }
 

@@ -2,7 +2,6 @@
 
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
@@ -79,8 +78,7 @@ export class GuardVerifier {
   }
 
   async #verify(floor: TokenFloor, guard: LockGuard): Promise<undefined> {
-    const { metadata, calls, lockCoordinator } = this.#options;
-    requireFeature(metadata.image.featureLevel, 'locks');
+    const { calls, lockCoordinator } = this.#options;
     if (this.#pending >= maxPendingVerifications)
       throw new HighwaterError(
         'OVERLOADED',

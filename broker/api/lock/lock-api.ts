@@ -1,7 +1,6 @@
 /** Lock operations: validation, authorization and routing to the lock's shard. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
@@ -47,7 +46,6 @@ export class LockApi {
 
   /** The coordinator of each shard. Needs no permission, because it reveals only broker addresses. */
   async findCoordinators(listener?: string): Promise<(CoordinatorAddress | undefined)[]> {
-    requireFeature(this.#options.metadata.image.featureLevel, 'locks');
     return this.#options.lockCoordinator.findAll(listener);
   }
 

@@ -10,7 +10,6 @@ import type { PartitionImage } from '../../cluster/metadata-source.ts';
 export interface MetadataUpdate extends BrokerStatus {
   readonly revision: Revision;
   readonly clusterId: string;
-  readonly featureLevel: number;
   /** If false, the lists hold only what has changed. */
   readonly isSnapshot: boolean;
   readonly brokers: readonly BrokerMetadata[];
@@ -135,8 +134,8 @@ export function estimateUpdateBytes({ topics, brokers, deletedTopics }: Metadata
   );
 }
 
-function header({ revision, clusterId, featureLevel }: MetadataImage, status: BrokerStatus) {
-  return { ...status, revision, featureLevel, clusterId: clusterId ?? '', isContinued: false };
+function header({ revision, clusterId }: MetadataImage, status: BrokerStatus) {
+  return { ...status, revision, clusterId: clusterId ?? '', isContinued: false };
 }
 
 function brokerMetadata(broker: BrokerImage): BrokerMetadata {

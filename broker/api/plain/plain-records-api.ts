@@ -11,7 +11,6 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { supportsFeature } from '../../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -218,10 +217,7 @@ export class PlainRecordsApi {
     });
   }
 
-  /**
-   * Unknown and leaderless partitions stay here, where the local API explains their failure. So does
-   * everything at feature level 1, where the client gets NOT_LEADER and must go to the leader itself.
-   */
+  /** Unknown and leaderless partitions stay here, where the local API explains their failure. */
   #route<Part extends PartitionRef>(
     context: RequestContext,
     operation: Operation,
@@ -236,9 +232,8 @@ export class PlainRecordsApi {
       route.parts.push(part);
       route.indexes.push(index);
     };
-    const canForward = supportsFeature(metadata.image.featureLevel, 'brokerCalls');
     parts.forEach((part, index) => {
-      const topic = canForward && mayForward(part) ? lookUpTopic(metadata.image, part) : undefined;
+      const topic = mayForward(part) ? lookUpTopic(metadata.image, part) : undefined;
       const leader = topic?.partitions.get(part.partition)?.leader ?? nodeId;
       if (topic === undefined || leader === nodeId) return add(nodeId, part, index);
       const denial = admission.topicDenial(context, operation, part);

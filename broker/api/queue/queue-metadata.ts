@@ -1,8 +1,6 @@
 /** Authorizes, finds and changes a queue's entry in the cluster metadata. */
 
-import type { MetadataImage, QueueImage } from '../../../proto/metadata/image.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
+import type { QueueImage } from '../../../proto/metadata/image.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
@@ -13,6 +11,7 @@ import type {
 } from '../../cluster/controller-gateway.ts';
 import {
   type MetadataSource,
+  requireLoaded,
   waitForLatestMetadata,
   waitForRevision,
 } from '../../cluster/metadata-source.ts';
@@ -28,7 +27,7 @@ interface Dependencies {
   readonly clock: Clock;
 }
 
-/** A queue has the ACLs of the group of its name. This also checks the name and the feature level. */
+/** A queue has the ACLs of the group of its name. This also checks the name. */
 export function authorizeQueue(
   { admission, metadata }: Dependencies,
   context: RequestContext,
@@ -37,7 +36,7 @@ export function authorizeQueue(
 ): void {
   checkClientName('queue name', name, 1);
   admission.authorize(context, operation, { kind: 'group', name });
-  requireFeature(metadata.image.featureLevel, 'queues');
+  requireLoaded(metadata.image);
 }
 
 /** Confirms a miss with the controller, since another broker may just have created the queue. */

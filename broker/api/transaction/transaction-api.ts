@@ -3,7 +3,6 @@
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { requireFeature } from '../../../proto/model/feature-levels.ts';
 import { producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
@@ -11,7 +10,11 @@ import { isTransactional } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
+import {
+  type MetadataSource,
+  requireLoaded,
+  waitForLatestMetadata,
+} from '../../cluster/metadata-source.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
@@ -339,8 +342,5 @@ export function authorizeTransaction(
 ): void {
   checkClientName('transactional ID', transactionalId, 1);
   admission.authorize(context, operation, { kind: 'transactional-id', name: transactionalId });
-  const { featureLevel } = metadata.image;
-  if (featureLevel === 0)
-    throw new HighwaterError('LEADER_NOT_AVAILABLE', 'this broker is still starting');
-  requireFeature(featureLevel, 'transactions');
+  requireLoaded(metadata.image);
 }

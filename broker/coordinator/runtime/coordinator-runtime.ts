@@ -12,7 +12,6 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { supportsFeature } from '../../../proto/model/feature-levels.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
@@ -87,7 +86,7 @@ export function internalTopic(
     ['retention.ms', '-1'],
     ['retention.bytes', '-1'],
     ['segment.bytes', String(segmentBytes)],
-    ['max.message.bytes', String(limits.maxLevelOneBatchBytes)],
+    ['max.message.bytes', String(limits.maxCoordinatorBatchBytes)],
   ]);
   return { name, partitions, config };
 }
@@ -335,10 +334,6 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       {
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
-        skipsUnknownRecords: !supportsFeature(
-          this.#options.image().featureLevel,
-          'strictCoordinatorLogs',
-        ),
         onFailed: (code) => this.#reloadLater(replica, shard, code),
       },
       replica.partition,

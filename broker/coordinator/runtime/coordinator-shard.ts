@@ -3,8 +3,6 @@ import { type CommitCallback, ShardWriter, type ShardWriterOptions } from './sha
 import type { StateMachine } from './state-machine.ts';
 
 export interface ShardOptions extends ShardWriterOptions {
-  /** Level-1 behaviour. Skipping is unsafe once a record can hold a lock or decide a transaction. */
-  readonly skipsUnknownRecords?: boolean;
   /** Called when a failed append has closed the shard. This broker may still be the leader. */
   onFailed(code: ErrorCode): void;
 }
@@ -43,12 +41,13 @@ export abstract class CoordinatorShard<State, Change> {
   async load(): Promise<void> {
     await this.#options.log.load((stored) => {
       const record = this.#machine.decode(stored.key(), stored.value());
-      if (record !== undefined) this.#machine.replay(this.state, record, stored.timestamp);
-      else if (this.#options.skipsUnknownRecords !== true)
+      // Skipping a record could lose a lock or the outcome of a transaction.
+      if (record === undefined)
         throw new HighwaterError(
           'UNSUPPORTED_VERSION',
           `unknown coordinator record at offset ${stored.offset}`,
         );
+      this.#machine.replay(this.state, record, stored.timestamp);
     });
     await this.prepare();
     if (this.#phase !== 'loading') return;

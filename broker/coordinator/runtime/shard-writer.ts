@@ -38,7 +38,7 @@ const recordOverhead = 64;
  * The uncommitted size above which requests fail with OVERLOADED. It leaves space for one more
  * batch within the log's limit on unflushed bytes, because a rejected append would close the shard.
  */
-const maxPendingBytes = defaultLogLimits.maxUnstoredBytesPerLog - limits.maxLevelOneBatchBytes;
+const maxPendingBytes = defaultLogLimits.maxUnstoredBytesPerLog - limits.maxCoordinatorBatchBytes;
 /** Roughly one rebalance of a group with 3,000 partitions. */
 const defaultBusyBytes = 256 * 1024;
 /** Limits the callbacks queued behind a batch that is stalled below min ISR, possibly for days. */
@@ -180,13 +180,13 @@ export class ShardWriter<Change> {
   #flush(): void {
     const entries = this.#queued;
     this.#queued = [];
-    let builder = new BatchBuilder({ maxBytes: limits.maxLevelOneBatchBytes });
+    let builder = new BatchBuilder({ maxBytes: limits.maxCoordinatorBatchBytes });
     let callbacks: CommitCallback[] = [];
     for (const [at, { records, bytes, done }] of entries.entries()) {
       this.#pendingBytes -= bytes;
-      if (builder.recordCount > 0 && builder.byteLength + bytes > limits.maxLevelOneBatchBytes) {
+      if (builder.recordCount > 0 && builder.byteLength + bytes > limits.maxCoordinatorBatchBytes) {
         this.#send(builder, callbacks);
-        builder = new BatchBuilder({ maxBytes: limits.maxLevelOneBatchBytes });
+        builder = new BatchBuilder({ maxBytes: limits.maxCoordinatorBatchBytes });
         callbacks = [];
       }
       callbacks.push(done);

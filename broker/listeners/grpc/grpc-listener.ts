@@ -43,10 +43,8 @@ export function registerGrpcServices(
 
 function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi): void {
   const decodeTopics = (topics: readonly string[]) => (topics.length === 0 ? undefined : topics);
-  // `tellsMoves` announces that this broker version reports reassignments in progress.
-  const encode = (update: MetadataUpdate) => ({ ...update, tellsMoves: true });
   router.unary(metadataService.getMetadata, (context, request) =>
-    metadata.get(context, { ...request, topics: decodeTopics(request.topics) }).then(encode),
+    metadata.get(context, { ...request, topics: decodeTopics(request.topics) }),
   );
   router.stream(metadataService.watchMetadata, {
     open: metadata.openSession.bind(metadata),
@@ -55,7 +53,7 @@ function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi):
       topics: decodeTopics(topics),
       acceptsChunks: takesParts,
     }),
-    encode,
+    encode: (update: MetadataUpdate) => update,
   });
 }
 
@@ -69,7 +67,6 @@ function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi
   registerChange('alterTopic', adminService.alterTopic);
   registerChange('addPartitions', adminService.addPartitions);
   registerChange('alterBroker', adminService.alterBroker);
-  registerChange('previewFeatures', adminService.previewFeatures);
   registerChange('drainBroker', adminService.drainBroker);
   registerChange('removeBroker', adminService.removeBroker);
   registerChange('electLeader', adminService.electLeader);

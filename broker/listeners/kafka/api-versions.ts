@@ -4,7 +4,7 @@ import { encodeResponse } from '../../../proto/kafka/envelope.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { ResponseOf } from '../../../proto/kafka/schema.ts';
-import { featureLevels, supportsFeature } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { clusterError } from './errors.ts';
 import type { KafkaRouter } from './router.ts';
@@ -40,11 +40,11 @@ function describeFeatures(level: number): ResponseOf<typeof apiVersionsApi> {
     { name: shareFeature, minVersion: 1, maxVersion: 1 },
   ];
   if (level === 0) return { supportedFeatures };
-  const finalizedFeatures = [{ name: featureName, minVersionLevel: level, maxVersionLevel: level }];
-  if (supportsFeature(level, 'transactions'))
-    finalizedFeatures.push({ name: transactionFeature, minVersionLevel: 2, maxVersionLevel: 2 });
-  if (supportsFeature(level, 'queues'))
-    finalizedFeatures.push({ name: shareFeature, minVersionLevel: 1, maxVersionLevel: 1 });
+  const finalizedFeatures = [
+    { name: featureName, minVersionLevel: level, maxVersionLevel: level },
+    { name: transactionFeature, minVersionLevel: 2, maxVersionLevel: 2 },
+    { name: shareFeature, minVersionLevel: 1, maxVersionLevel: 1 },
+  ];
   return { supportedFeatures, finalizedFeatures, finalizedFeaturesEpoch: level };
 }
 

@@ -131,10 +131,10 @@ export class LeaderClient implements LeaderGateway {
     const clock = this.#clock;
     const parts = method.request.encode(request);
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    if (bytes > limits.maxLevelOneBatchBytes)
+    if (bytes > limits.maxForwardedRequestBytes)
       throw new HighwaterError(
         'MESSAGE_TOO_LARGE',
-        `the request has ${bytes} bytes, but at most ${limits.maxLevelOneBatchBytes} can be forwarded; split it or send it to the leader`,
+        `the request has ${bytes} bytes, but at most ${limits.maxForwardedRequestBytes} can be forwarded; split it or send it to the leader`,
       );
     const count = request.partitions.length;
     const timeoutMs = Math.min(

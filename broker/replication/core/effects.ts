@@ -126,8 +126,8 @@ export type OpenResponse =
       readonly from: Offset;
       readonly epochStart: Offset;
       readonly watermark: Offset;
-      /** The leader's log start offset. Older versions do not send it. */
-      readonly logStart?: Offset | undefined;
+      /** The leader's log start offset. */
+      readonly logStart: Offset;
     }
   | {
       readonly kind: 'diverged';
@@ -156,7 +156,7 @@ export interface OpenStream {
   readonly kind: 'open-stream';
   readonly leader: NodeId;
   readonly leaderEpoch: LeaderEpoch;
-  readonly partitionEpoch?: PartitionEpoch | undefined;
+  readonly partitionEpoch: PartitionEpoch;
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly lastEpoch: LeaderEpoch | undefined;

@@ -11,9 +11,11 @@
  *   quorum (rule B2.7).
  * - No stored end is reported until the verified epoch is durable.
  */
+
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
@@ -42,6 +44,7 @@ export function becomeFollower(state: PartitionState, leader: NodeId, effects: E
 
 /** Asks the leader whether the logs agree. Responses to earlier streams are ignored from now on. */
 export function openStream(state: PartitionState, role: Follower, effects: Effect[]): void {
+  invariant(state.metadata !== undefined, 'a follower has metadata');
   state.streams++;
   role.stream = state.streams;
   role.phase = 'opening';
@@ -49,7 +52,7 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
     kind: 'open-stream',
     leader: role.leader,
     leaderEpoch: role.epoch,
-    partitionEpoch: state.metadata?.partitionEpoch,
+    partitionEpoch: state.metadata.partitionEpoch,
     brokerEpoch: state.brokerEpoch,
     stream: role.stream,
     lastEpoch: lastEpoch(state.log),
@@ -71,7 +74,7 @@ export function onOpenResponse(
     case 'start':
       if (response.from !== state.log.end) return;
       if (mustRecopy(state)) return recopy(state, role, effects);
-      if (response.logStart !== undefined && hasStaleStart(state, role, response.logStart))
+      if (hasStaleStart(state, role, response.logStart))
         return restartLog(state, role, response.logStart, effects);
       state.followedUncleanEpoch = state.metadata?.uncleanEpoch;
       role.phase = 'started';

@@ -136,8 +136,8 @@ export interface FollowerOpened {
   /** Assigned by the follower. Within one incarnation, a higher number replaces a lower one. */
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  /** The partition epoch that the follower has applied. Older versions do not send it. */
-  readonly partitionEpoch?: PartitionEpoch | undefined;
+  /** The partition epoch that the follower has applied. */
+  readonly partitionEpoch: PartitionEpoch;
   /** The epoch of its last record; undefined for an empty log. */
   readonly lastEpoch: LeaderEpoch | undefined;
   readonly logEnd: Offset;
@@ -158,8 +158,8 @@ export interface FollowerReported {
   readonly logEnd: Offset;
   /** Undefined until the follower has verified the current epoch. */
   readonly storedEnd: Offset | undefined;
-  /** The follower's durable log start offset. Older versions do not send it. */
-  readonly logStart?: Offset | undefined;
+  /** The follower's durable log start offset. */
+  readonly logStart: Offset;
 }
 
 /** On a leader: the link to a follower broke, or the follower closed its stream. */

@@ -26,13 +26,7 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
     if (storedEnd >= requiredEnd) joining.push(node);
-  if (joining.length < 2) return joining;
-  // Prefer replicas that a reassignment keeps. Older controllers reject the whole proposal if it
-  // adds one that is being removed.
-  const staying = joining.filter((node) =>
-    state.metadata?.replicas.some(({ nodeId, isLeaving }) => nodeId === node && isLeaving !== true),
-  );
-  return staying.length > 0 ? staying : joining;
+  return joining;
 }
 
 /** Runs on each tick. Returns true if a wait has expired, so the high watermark may advance. */

@@ -39,8 +39,6 @@ export interface ReplicaMetadata {
   readonly brokerEpoch: BrokerEpoch;
   /** False if the replica may not join the ISR, as when its broker is fenced or shutting down. */
   readonly isEligible: boolean;
-  /** True if a reassignment has finished adding replicas and is removing this one. */
-  readonly isLeaving?: boolean;
 }
 
 /** The topic settings that affect replication. */

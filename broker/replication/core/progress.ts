@@ -79,7 +79,7 @@ export function onFollowerReported(
     progress.logEnd = reported.logEnd;
     progress.stuckAt = undefined;
   }
-  progress.logStart = reported.logStart ?? Infinity;
+  progress.logStart = reported.logStart;
   const { storedEnd } = reported;
   if (storedEnd === undefined || storedEnd > reported.logEnd) return;
   // Below the epoch start, the follower has not verified this epoch yet (rule 6.5).
@@ -163,7 +163,7 @@ function checkOpen(
  * it is about to delete. If it joined the ISR, it could be elected with an empty log (rule B3.16).
  */
 function mayDeleteItsLog(leader: Leader, { follower, partitionEpoch }: FollowerOpened): boolean {
-  if (partitionEpoch === undefined || leader.committed.isr.includes(follower)) return false;
+  if (leader.committed.isr.includes(follower)) return false;
   return partitionEpoch < leader.lastRemovalEpoch;
 }
 

@@ -140,7 +140,7 @@ export interface Progress {
   logEnd: Offset;
   /** Undefined until the first report at or above the start of the epoch. */
   storedEnd: Offset | undefined;
-  /** The reported log start offset: 0 before the first report, Infinity for older versions. */
+  /** The reported log start offset, or 0 before the first report. */
   logStart: number;
   /**
    * The end of the semi-sync acknowledgements when this stream opened. A replica that lost its

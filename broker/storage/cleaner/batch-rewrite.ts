@@ -63,9 +63,7 @@ export function* rewriteBatch(
     compressed.length < kept.bytes.length &&
     kept.bytes.length <= decompressionLimit(compressed.length);
   const records = useCompressed ? compressed : kept.bytes;
-  const isLarge = header.byteLength > limits.maxLevelOneBatchBytes;
-  const maxBytes = isLarge ? limits.maxBatchBytes : limits.maxLevelOneBatchBytes;
-  if (batchHeaderBytes + records.length > maxBytes) return undefined;
+  if (batchHeaderBytes + records.length > limits.maxBatchBytes) return undefined;
 
   const bytes = Buffer.allocUnsafe(batchHeaderBytes + records.length);
   chunk.copy(bytes, 0, header.at, header.at + batchHeaderBytes);

@@ -8,7 +8,6 @@ import {
   type UncheckedAcl,
   validatePrincipal,
 } from '../../../proto/model/acls.ts';
-import { featureError } from '../../../proto/model/feature-levels.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { hasLimits, type Quota, type QuotaLimits } from '../../../proto/model/quotas.ts';
 import { type UserCredential, validateUser } from '../../../proto/model/users.ts';
@@ -29,7 +28,7 @@ export function decideAcls(
   const error =
     [...add, ...remove].map(parseAcl).find((parsed) => typeof parsed === 'string') ??
     checkCount('ACLs', image.acls.size + added.length - removed.length);
-  return rejection(image, error) ?? decided({ changed: records.length }, records);
+  return rejection(error) ?? decided({ changed: records.length }, records);
 }
 
 /** Sets and removes credentials. A user that is left without any is deleted. */
@@ -53,7 +52,6 @@ export function decideUser(
   };
   const isNew = before.length === 0 && set.length > 0;
   const invalid = rejection(
-    image,
     validateUser(user) ?? checkCount('users', image.users.size + Number(isNew)),
   );
   if (invalid !== undefined) return invalid;
@@ -83,8 +81,7 @@ export function decideQuota(
   const error =
     validatePrincipal(principal) ?? checkCount('quotas', image.quotas.size + Number(isNew));
   return (
-    rejection(image, error) ??
-    decided(undefined, validateOnly ? [] : [record('quotaChanged', quota)])
+    rejection(error) ?? decided(undefined, validateOnly ? [] : [record('quotaChanged', quota)])
   );
 }
 
@@ -97,12 +94,6 @@ function checkCount(noun: string, count: number): string | undefined {
   return `the cluster would have ${count} ${noun}; the limit is ${limits.maxAccessEntries}`;
 }
 
-function rejection(
-  image: MetadataImage,
-  validationError: string | undefined,
-): Rejection | undefined {
-  const unsupported = featureError(image.featureLevel, 'acls');
-  if (unsupported !== undefined)
-    return rejected(unsupported.code, unsupported.message, unsupported.facts);
+function rejection(validationError: string | undefined): Rejection | undefined {
   return validationError === undefined ? undefined : rejected('INVALID_REQUEST', validationError);
 }

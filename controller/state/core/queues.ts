@@ -2,7 +2,6 @@
 
 import { type MetadataImage, type QueueImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { featureError } from '../../../proto/model/feature-levels.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import {
   defaultQueueSettings,
@@ -35,9 +34,6 @@ export function decideAlterQueue(
   newQueueId: string,
 ): Outcome<undefined> {
   const { name } = request;
-  const unsupported = featureError(image.featureLevel, 'queues');
-  if (unsupported !== undefined)
-    return rejected(unsupported.code, unsupported.message, unsupported.facts);
   const before = image.queues.get(name);
   if (before === undefined && request.createIfMissing !== true) return missingQueue(name);
   if (before === undefined && image.queues.size >= limits.maxQueues)

@@ -242,8 +242,6 @@ function surplusReplicas(
   { topic, partition }: HostedPartition,
 ): readonly NodeId[] {
   const { replicas, adding, formerReplicas: former, isr, elr } = partition;
-  // Older controller versions do not record the original replicas.
-  if (former.length === 0) return [];
   const old = former.filter((node) => isr.includes(node));
   const ranks = [extendByRack(image, old, without(isr, adding)), elr, former, replicas];
   const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));

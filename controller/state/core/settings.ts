@@ -2,7 +2,6 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
-import { featureError } from '../../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import {
   findSetting,
@@ -101,9 +100,6 @@ export function decideAlterBroker(
   if ('code' in config) return config;
   const evidence = diffSettings(current, config);
   if (evidence === undefined) return decided(undefined);
-  const unsupported = featureError(image.featureLevel, 'brokerSettings');
-  if (unsupported !== undefined)
-    return rejected(unsupported.code, unsupported.message, unsupported.facts);
   const subject = nodeId === undefined ? 'cluster' : `broker ${nodeId}`;
   return decided(
     undefined,

@@ -192,7 +192,12 @@ describe('ControllerChannel with a late response', () => {
     });
     const report = (id: number, epoch: number, end: number): void => {
       const ends = { logEnd: offset(end), storedEnd: offset(end) };
-      driver.step({ kind: 'follower-reported', ...streamOf(id, epoch), ...ends });
+      driver.step({
+        kind: 'follower-reported',
+        ...streamOf(id, epoch),
+        ...ends,
+        logStart: offset(0),
+      });
     };
     /** Leads `epoch` until node 3 has caught up and is proposed. */
     const lead = async (epoch: number, change: number): Promise<void> => {
@@ -200,7 +205,12 @@ describe('ControllerChannel with a late response', () => {
       await world.settle();
       for (const id of [2, 3]) {
         const empty = { lastEpoch: undefined, logEnd: offset(0) };
-        driver.step({ kind: 'follower-opened', ...streamOf(id, epoch), ...empty });
+        driver.step({
+          kind: 'follower-opened',
+          ...streamOf(id, epoch),
+          ...empty,
+          partitionEpoch: partitionEpoch(1),
+        });
         report(id, epoch, 0);
       }
       await net.until(() => pending.length === epoch);

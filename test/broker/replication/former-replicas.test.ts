@@ -148,7 +148,13 @@ describe('a replica reopened after corruption', () => {
     await world.settle(250);
     former.step({ kind: 'leader-reachable', node: nodeId(1) });
     const none = offset(0);
-    const response = { kind: 'start', from: offset(2), epochStart: none, watermark: none } as const;
+    const response = {
+      kind: 'start',
+      from: offset(2),
+      epochStart: none,
+      watermark: none,
+      logStart: offset(0),
+    } as const;
     const at = { stream: former.state.streams, leaderEpoch: leaderEpoch(1) };
     former.step({ kind: 'open-responded', ...at, response });
     manager.apply(opened);
@@ -213,7 +219,13 @@ describe('a replica reopened after a full disk', () => {
     former.step({ kind: 'leader-reachable', node: nodeId(1) });
     const at = { stream: former.state.streams, leaderEpoch: leaderEpoch(1) };
     const none = offset(0);
-    const response = { kind: 'start', from: none, epochStart: none, watermark: none } as const;
+    const response = {
+      kind: 'start',
+      from: none,
+      epochStart: none,
+      watermark: none,
+      logStart: offset(0),
+    } as const;
     former.step({ kind: 'open-responded', ...at, response });
     const bytes = batch({ baseOffset: 0, epoch: 1 });
     former.appendReplicated({ ...at, baseOffset: none, bytes, watermark: none });

@@ -100,6 +100,7 @@ describe('followerLags', () => {
     applyInput(state, {
       ...{ kind: 'follower-opened', follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 },
       ...{ leaderEpoch: epoch, lastEpoch: leaderEpoch(1), logEnd: offset(900) },
+      partitionEpoch: partitionEpoch(1),
     });
     report(state, 3, 950);
     const lags = followerLags(state, 0, 0, undefined);

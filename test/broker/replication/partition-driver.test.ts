@@ -226,7 +226,7 @@ describe('a replica following an uncleanly elected leader', () => {
       }
       if (epoch === 2) return;
       const begin = offset(0);
-      const value = { epochStart: begin, from: begin, highWatermark: begin };
+      const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
       send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
       const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
       const sent = { ...opened, baseOffset: begin, highWatermark: offset(3), bytes: bytes.length };
@@ -280,7 +280,7 @@ describe('a replica with a compacted log after an unclean election', () => {
       const opened = { slot, stream, leaderEpoch: epoch };
       const highWatermark = offset(4);
       const epochStart = offset(epoch === 1 ? 0 : 4);
-      const value = { epochStart, from: logEnd, highWatermark };
+      const value = { epochStart, from: logEnd, highWatermark, logStart: offset(0) };
       send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
       const bytes = Buffer.concat((epoch === 1 ? compacted : whole).slice(logEnd, logEnd + 2));
       const sent = { ...opened, baseOffset: logEnd, highWatermark, bytes: bytes.length };

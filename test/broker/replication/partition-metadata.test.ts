@@ -19,7 +19,6 @@ import {
 /** Brokers 1 and 2 share a machine since after the topic was created. Broker 3 has its own. */
 function duplicatesWhileMoving(from: readonly number[], to: readonly number[]) {
   const world = new DecisionWorld([1, 2, 3]);
-  world.image = { ...world.image, featureLevel: 2 };
   world.createTopic('orders', { assignment: [nodes(...from)] });
   for (const node of [1, 2]) world.restart(node, 2, { machine: 'shared' });
   const move = { topic: 'orders', partition: partitionNumber(0), replicas: nodes(...to) };

@@ -93,7 +93,7 @@ describe('ReplicaLog.truncate', () => {
         return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
       }
       const begin = offset(0);
-      const value = { epochStart: begin, from: begin, highWatermark: begin };
+      const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
       send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
       const bytes = Buffer.concat(
         [0, 10].map((baseOffset) => batch({ baseOffset, count: 10, epoch })),
@@ -124,7 +124,7 @@ describe('ReplicaLog.reset', () => {
         const answer = { kind: 'reset', value: { logStart: offset(10) } } as const;
         return send({ opened: [{ ...opened, answer }] });
       }
-      const start = { epochStart: offset(0), from: offset(0) };
+      const start = { epochStart: offset(0), from: offset(0), logStart: offset(0) };
       const value = { ...start, highWatermark: offset(0) };
       send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
       const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
@@ -155,7 +155,7 @@ describe('ReplicaLog high watermark checkpoint', () => {
   const leader = () =>
     scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };
-      const start = { epochStart: offset(0), from: offset(0) };
+      const start = { epochStart: offset(0), from: offset(0), logStart: offset(0) };
       const value = { ...start, highWatermark: offset(3) };
       send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
       const bytes = batch({ baseOffset: 0, count: 3, epoch: leaderEpoch(1) });

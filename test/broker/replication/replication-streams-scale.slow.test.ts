@@ -1,9 +1,10 @@
 /** Replication between two brokers at a scale where messages no longer fit in one frame. */
+
 import { describe, expect, it } from 'vitest';
 import type { LogSubscriber, Replica } from '../../../broker/replication/replica.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { WorldNode } from '../../proto/link/link-world.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
@@ -40,7 +41,13 @@ describe('ReplicationStreams at scale', () => {
       step(input) {
         if (input.kind === 'follower-reported') received.reports++;
         if (input.kind !== 'follower-opened') return;
-        const response = { kind: 'start', from: end, epochStart: end, watermark: end } as const;
+        const response = {
+          kind: 'start',
+          from: end,
+          epochStart: end,
+          watermark: end,
+          logStart: offset(0),
+        } as const;
         leading.respondToOpen(this as Replica, {
           kind: 'open-response',
           follower,
@@ -70,7 +77,13 @@ describe('ReplicationStreams at scale', () => {
     const following = streamsOf(nodes[1], followed);
     const log = { lastEpoch: leaderEpoch(12), logEnd: end };
     for (const replica of followed)
-      following.open(replica, { kind: 'open-stream', leader, ...identity, ...log });
+      following.open(replica, {
+        kind: 'open-stream',
+        leader,
+        ...identity,
+        ...log,
+        partitionEpoch: partitionEpoch(1),
+      });
     await world.settle();
     expect(received).toEqual({ responses: count, watermarks: count, reports: count, losses: 0 });
     // Advance all high watermarks in one tick.

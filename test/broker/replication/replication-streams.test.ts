@@ -3,7 +3,7 @@ import type { Input } from '../../../broker/replication/core/inputs.ts';
 import type { Replica } from '../../../broker/replication/replica.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
@@ -47,6 +47,7 @@ describe('ReplicationStreams', () => {
         stream: ++stream,
         lastEpoch: undefined,
         logEnd: offset(0),
+        partitionEpoch: partitionEpoch(1),
       });
     const replica: Pick<Replica, 'topicId' | 'partition' | 'step'> = {
       topicId: topicId('00000000-0000-4000-8000-000000000001'),

@@ -36,7 +36,6 @@ function update(at: number, more: Partial<MetadataUpdate>): MetadataUpdate {
     clusterId: 'c',
     isSnapshot: false,
     stale: false,
-    tellsMoves: true,
     isContinued: false,
     ...nothing,
     ...more,
@@ -118,12 +117,5 @@ describe('applying metadata updates', () => {
     );
     expect(view.topicsById.size).toBe(0);
     expect([...view.brokers.keys()]).toEqual([2]);
-  });
-
-  it('treats reassignment details from an older broker as unknown until the next snapshot', () => {
-    const earlier = { isSnapshot: true, tellsMoves: false };
-    const view = applyUpdate(applyUpdate(emptyView, update(1, earlier)), update(2, {}));
-    expect(view.reportsReassignments).toBe(false);
-    expect(applyUpdate(view, update(2, { isSnapshot: true })).reportsReassignments).toBe(true);
   });
 });

@@ -15,7 +15,6 @@ import {
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   type NodeId,
   nodeId,
@@ -102,9 +101,6 @@ export class FakeCluster {
   revision = 1;
   /** While false, requests that need the controller fail with CONTROLLER_NOT_AVAILABLE. */
   hasController = true;
-  /** False imitates older brokers, which do not report adding and removing replicas. */
-  tellsMoves = true;
-  featureLevel: number = featureLevels.featureMax;
   /** While false, reassignments never complete. */
   completesReassignments = true;
   /** While false, removing a broker starts no reassignments. */
@@ -268,16 +264,14 @@ export class FakeCluster {
             replicas: [...target, ...removing],
             isr: held.filter((id) => !this.fenced.has(id)),
             elr: [],
-            adding: this.tellsMoves ? target.filter((id) => !held.includes(id)) : [],
-            removing: this.tellsMoves ? removing : [],
+            adding: target.filter((id) => !held.includes(id)),
+            removing,
           };
         }),
       })),
       deletedTopics: [],
       removedBrokers: [],
       stale: false,
-      tellsMoves: this.tellsMoves,
-      featureLevel: this.featureLevel,
     };
   }
 

@@ -148,6 +148,7 @@ export class FakeFetchStream {
           partition,
           batchBytes: part.bytes.reduce((sum, batch) => sum + batch.length, 0),
           highWatermark: offset(0),
+          lastStableOffset: offset(0),
           logStartOffset: offset(0),
           nextOffset: part.next,
           nextEpoch: leaderEpoch(part.epoch ?? 0),

@@ -136,7 +136,7 @@ describe('ClusterMonitor', () => {
     if (second === undefined || lost === undefined) throw new Error('no such partition');
     const report = { topicId: theTopic, partition: lost.partition, leaderEpoch: lost.leaderEpoch };
     const found = { verifiedEpoch: leaderEpoch(1), storedEnd: offset(5), suspect: false };
-    monitor.onElectionReports(second, [{ ...report, ...found }]);
+    monitor.onElectionReports(second, [{ ...report, ...found, logStart: offset(0) }]);
     return { ...all, partition };
   }
 

@@ -243,6 +243,7 @@ export class DecisionWorld {
         verifiedEpoch: leaderEpoch(verified),
         storedEnd: offset(end),
         suspect,
+        logStart: offset(0),
       },
     ]);
     this.commit(decideElections(this.maintenance.elections, this.image, touched, this.nowMs));
@@ -270,6 +271,7 @@ export class DecisionWorld {
         verifiedEpoch: election.leaderEpoch,
         storedEnd: offset(0),
         isSuspect: false,
+        logStart: offset(0),
       });
     }
     this.passGrace();

@@ -30,7 +30,11 @@ async function survivor(): Promise<KeyValueStore> {
     .mount()
     .open('meta', { durability: 'synced', tables: quorumTables });
   const quorum = await openQuorumStore(store);
-  await bootstrapCluster(quorum, { clusterId: clusterId(uuid(9)) }, [1, 2, 3].map(voterOf));
+  await bootstrapCluster(
+    quorum,
+    { clusterId: clusterId(uuid(9)), featureLevel: 1 },
+    [1, 2, 3].map(voterOf),
+  );
   const changes = [[1, 2, 3].map((id) => registered(id)), unfenced, [topicWith(state([1, 2, 3]))]];
   await (await openQuorumStore(store)).persist([
     {

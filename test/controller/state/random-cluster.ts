@@ -165,6 +165,7 @@ function reportDraw(world: DecisionWorld, { a, b, c, nodes }: Draw): Outcome<unk
     verifiedEpoch: leaderEpoch(b),
     storedEnd: offset(nodes.length + c),
     suspect: b === 6 && c === 6,
+    logStart: offset(0),
   }));
   const touched = recordReports(world.maintenance.elections, world.image, from, reports);
   return decideElections(world.maintenance.elections, world.image, touched, world.nowMs);

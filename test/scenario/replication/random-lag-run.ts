@@ -112,6 +112,7 @@ class LagSimulation {
       ...this.#stamps(node, stream),
       logEnd: end,
       storedEnd: end,
+      logStart: offset(0),
     });
   }
 
@@ -122,7 +123,13 @@ class LagSimulation {
     const logEnd = offset(follower.stored);
     const lastEpoch = follower.stored === 0 ? undefined : leaderEpoch(1);
     const stamps = this.#stamps(follower.node, follower.stream);
-    this.#feed({ kind: 'follower-opened', ...stamps, lastEpoch, logEnd });
+    this.#feed({
+      kind: 'follower-opened',
+      ...stamps,
+      lastEpoch,
+      logEnd,
+      partitionEpoch: partitionEpoch(1),
+    });
     this.#report(follower);
   }
 

@@ -46,6 +46,7 @@ import {
   type BrokerEpoch,
   brokerEpoch,
   leaderEpoch,
+  offset,
   partitionEpoch,
   type Revision,
   revision,
@@ -145,7 +146,14 @@ export function receiveReport(
   if (controller.registered.get(from) !== report.brokerEpoch) return;
   const { brokerEpoch, verifiedEpoch, storedEnd, isSuspect } = report;
   controller.reports = controller.reports.filter(({ nodeId }) => nodeId !== from);
-  controller.reports.push({ nodeId: from, brokerEpoch, verifiedEpoch, storedEnd, isSuspect });
+  controller.reports.push({
+    nodeId: from,
+    brokerEpoch,
+    verifiedEpoch,
+    storedEnd,
+    isSuspect,
+    logStart: offset(0),
+  });
 }
 
 /** Decides the open election, if enough reports have arrived. */
@@ -407,7 +415,15 @@ class ProductionController {
   report(nodeId: NodeId, effect: SendElectionReport): void {
     const { leaderEpoch, verifiedEpoch, storedEnd, isSuspect: suspect } = effect;
     const partition = partitionNumber(0);
-    const report = { topicId: theTopic, partition, leaderEpoch, verifiedEpoch, storedEnd, suspect };
+    const report = {
+      topicId: theTopic,
+      partition,
+      leaderEpoch,
+      verifiedEpoch,
+      storedEnd,
+      suspect,
+      logStart: offset(0),
+    };
     const from = { nodeId, brokerEpoch: effect.brokerEpoch };
     recordReports(this.#maintenance.elections, this.image, from, [report]);
   }

@@ -230,8 +230,8 @@ describe('an election blocked by an unresponsive replica on a live broker', () =
   });
 });
 
-describe('cluster elect --without through an older broker that drops expectedCandidates', () => {
-  it('still waits for every node that was not named', async () => {
+describe('cluster elect --without when several replicas are down', () => {
+  it('waits for every node that was not named', async () => {
     const roles = ['broker,controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
@@ -240,11 +240,7 @@ describe('cluster elect --without through an older broker that drops expectedCan
       cluster.node(id)?.kill();
       await world.time.advance(2_000);
     }
-    const runtime = cluster.clientRuntime('operator');
-    const clientRuntime = () => ({
-      ...runtime,
-      connector: dropExpectedCandidates(runtime.connector),
-    });
+    const clientRuntime = () => cluster.clientRuntime('operator');
     const operator = { addresses: ['host-1:9092'], clientRuntime, run };
     const elect = (lost: string) =>
       runSimulated(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
@@ -255,21 +251,6 @@ describe('cluster elect --without through an older broker that drops expectedCan
     expect((await elect('2,3')).out).toContain('node 4 now leads t/0');
     expect((await elect('2')).out).toContain('node 4 already leads t/0');
   });
-
-  function dropExpectedCandidates(connector: RpcConnector): RpcConnector {
-    return {
-      connect(address, purpose) {
-        const channel = connector.connect(address, purpose);
-        return {
-          address,
-          unary: (method, request, options) =>
-            channel.unary(method, { ...request, expectedCandidates: [] }, options),
-          stream: (...args) => channel.stream(...args),
-          close: () => channel.close(),
-        };
-      },
-    };
-  }
 });
 
 describe('an unclean election requested during a clean one', () => {

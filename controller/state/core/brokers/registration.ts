@@ -11,7 +11,6 @@ import {
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
-import { featureError } from '../../../../proto/model/feature-levels.ts';
 import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
@@ -66,8 +65,8 @@ export function decideRegistration(
   if (before?.incarnationId === incarnationId) return decided({ brokerEpoch: before.brokerEpoch });
   const rejection =
     validateRequest(image, request) ??
-    validateMachine(image, request) ??
-    rejectListeners(image, request) ??
+    validateMachine(request) ??
+    rejectListeners(request) ??
     rejectDuplicate(before, request, presence);
   if (rejection !== undefined) return rejection;
 
@@ -206,14 +205,8 @@ function validateRequest(image: MetadataImage, request: Registration): Rejection
       );
 }
 
-/** Below its feature level a machine is refused, because ignoring it would allow unsafe placement. */
-function validateMachine(
-  { featureLevel }: MetadataImage,
-  { machine }: Registration,
-): Rejection | undefined {
+function validateMachine({ machine }: Registration): Rejection | undefined {
   if (machine === undefined) return undefined;
-  const unsupported = featureError(featureLevel, 'machines');
-  if (unsupported !== undefined) return rejected(unsupported.code, unsupported.message);
   if (machine !== '' && machine.length <= limits.maxMachineNameLength) return undefined;
   return rejected(
     'INVALID_REQUEST',
@@ -221,11 +214,8 @@ function validateMachine(
   );
 }
 
-function rejectListeners(image: MetadataImage, { listeners }: Registration): Rejection | undefined {
+function rejectListeners({ listeners }: Registration): Rejection | undefined {
   if (listeners.length === 0) return undefined;
-  const unsupported = featureError(image.featureLevel, 'namedListeners');
-  if (unsupported !== undefined)
-    return rejected(unsupported.code, unsupported.message, unsupported.facts);
   const problem = validateListeners(listeners);
   return problem === undefined ? undefined : rejected('INVALID_REQUEST', problem, {});
 }

@@ -104,7 +104,7 @@ export interface PartitionReport {
   readonly suspect: boolean;
   readonly lastEpoch?: LeaderEpoch | undefined;
   readonly lastEpochStart?: Offset | undefined;
-  readonly logStart?: Offset | undefined;
+  readonly logStart: Offset;
 }
 
 export function createElectionTracker(
@@ -490,7 +490,7 @@ function waitingReason({ isr, elr, unconfirmed }: PartitionState, verdict: Undec
 function formatReports(election: OpenElection): string {
   let text = '';
   for (const report of election.reports.values()) {
-    const { nodeId, verifiedEpoch, storedEnd, isSuspect, logStart = 0 } = report;
+    const { nodeId, verifiedEpoch, storedEnd, isSuspect, logStart } = report;
     text += `${text === '' ? '' : ', '}${nodeId}: epoch ${verifiedEpoch} end ${storedEnd}`;
     if (isSuspect) text += ' suspect';
     if (logStart > 0) text += ` start ${logStart}`;

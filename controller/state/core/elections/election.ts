@@ -59,12 +59,12 @@ export interface ElectionReport {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly isSuspect: boolean;
-  /** The epoch of the last record. Undefined for an empty log or an older broker version. */
+  /** The epoch of the last record. Undefined for an empty log. */
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** Where the records of that epoch begin. */
   readonly lastEpochStart?: Offset | undefined;
-  /** The log start offset. Older broker versions omit it. */
-  readonly logStart?: Offset | undefined;
+  /** The log start offset. */
+  readonly logStart: Offset;
 }
 
 /**
@@ -130,8 +130,8 @@ function electableReports(
       isr.includes(nodeId) || elr.includes(nodeId) || semiSyncMembers.includes(nodeId),
   );
   if (hasStaleSets || members.length === 0) return trusted;
-  const deletedTo = Math.min(...members.map(({ logStart = 0 }) => logStart));
-  return trusted.filter(({ logStart = deletedTo }) => logStart >= deletedTo);
+  const deletedTo = Math.min(...members.map(({ logStart }) => logStart));
+  return trusted.filter(({ logStart }) => logStart >= deletedTo);
 }
 
 /** Whether the election can finish without data loss once all live replicas have reported. */

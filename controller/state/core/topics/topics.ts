@@ -75,7 +75,7 @@ export function decideCreateTopic(
   if ('code' in shape) return shape;
   // Internal topics are exempt, so that consumer groups work in a cluster at its limits.
   const tooMany = isInternal ? undefined : validateCapacity(image, sizeOf(shape));
-  const rejection = validateConfig(image, config, shape) ?? tooMany;
+  const rejection = validateConfig(config, shape) ?? tooMany;
   if (rejection !== undefined) return rejection;
   const settings = readTopicSettings(config);
   const preparation = takeover === undefined ? [] : prepareTakeover(image, takeover, settings);
@@ -314,7 +314,7 @@ export function decideAlterTopic(
     partitions: topic.partitions.size,
     replicationFactor: smallestReplicaCount(topic),
   };
-  const rejection = validateConfig(image, new Map(toValidate), shape);
+  const rejection = validateConfig(new Map(toValidate), shape);
   if (rejection !== undefined) return rejection;
   const evidence = diffSettings(topic.config, config);
   if (evidence === undefined) return decided(undefined);

@@ -13,14 +13,12 @@ import {
   isTopicName,
   topicNameExpected,
 } from '../../../../proto/metadata/topic-name.ts';
-import { featureError } from '../../../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import { findSettingConflict } from '../../../../proto/model/kafka-settings.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { formatSettingError } from '../../../../proto/model/setting.ts';
 import {
   findRetentionConflict,
-  isLevelOneSetting,
   readTopicSettings,
   validateTopicSetting,
 } from '../../../../proto/model/topic-settings.ts';
@@ -164,7 +162,6 @@ export function validateAssignment(
  * the replication factor (rule B3.19).
  */
 export function validateConfig(
-  image: MetadataImage,
   config: ReadonlyMap<string, string>,
   {
     partitions,
@@ -176,11 +173,6 @@ export function validateConfig(
     const invalidSetting = validateTopicSetting(name, value);
     if (invalidSetting !== undefined)
       return invalidConfig(name, value, formatSettingError(invalidSetting));
-    const unsupported = isLevelOneSetting(name, value)
-      ? undefined
-      : featureError(image.featureLevel, 'topicSettings');
-    if (unsupported !== undefined)
-      return invalidConfig(name, value, `cannot set ${name}: ${unsupported.message}`);
     bytes += name.length + value.length;
   }
   const maxBytes = partitions * limits.maxSettingBytesPerPartition;

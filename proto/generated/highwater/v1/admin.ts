@@ -16,7 +16,7 @@ export interface CreateTopicRequest {
   readonly assignment: readonly ReplicaList[];
   /** Validates the request without creating the topic. */
   readonly validateOnly: boolean;
-  /** Continues a lost cluster's tiered topic in this cluster's bucket. Needs feature level 2. */
+  /** Continues a lost cluster's tiered topic in this cluster's bucket. */
   readonly takeover?: Takeover | undefined;
 }
 
@@ -181,7 +181,7 @@ export const CreateTopicResponse = {
 export interface DeleteTopicRequest {
   readonly requestId: string;
   readonly name: string;
-  /** If set, the topic must have this ID. Needs feature level 2. */
+  /** If set, the topic must have this ID. */
   readonly topicId?: TopicId | undefined;
 }
 
@@ -251,7 +251,7 @@ export interface AlterTopicRequest {
   readonly set: ReadonlyMap<string, string>;
   /** Names of the settings to reset to their defaults. */
   readonly reset: readonly string[];
-  /** Resets every setting that is not in `set`. This and the following fields need feature level 2. */
+  /** Resets every setting that is not in `set`. */
   readonly resetOthers?: boolean | undefined;
   readonly lists?: ListEdits | undefined;
   /** Validates the request without changing anything. */
@@ -396,7 +396,7 @@ export interface AddPartitionsRequest {
   readonly name: string;
   /** The new total number of partitions. */
   readonly partitions: number;
-  /** Absent for automatic placement. This and the following field need feature level 2. */
+  /** Absent for automatic placement. */
   readonly assignment?: ReplicaAssignment | undefined;
   /** Validates the request without changing anything. */
   readonly validateOnly?: boolean | undefined;
@@ -1119,8 +1119,7 @@ export const DescribeQuorumRequest = {
 };
 
 export interface DescribeQuorumResponse {
-  /** Voters that responded to the active controller within the election timeout. Both lists are
-   * empty if the controller's version does not report this. */
+  /** Voters that responded to the active controller within the election timeout. */
   readonly responsive: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
   /** Includes everything that was committed before the call. */
@@ -1898,7 +1897,7 @@ export interface ChangeVoterRequest {
   readonly remove: boolean;
   /** The peer address (host:port) of the node to add. Defaults to that of its broker registration. */
   readonly address: string;
-  /** When adding, first removes a dead voter with the same node ID. Requires feature level 2. */
+  /** When adding, first removes a dead voter with the same node ID. */
   readonly replace?: boolean | undefined;
 }
 
@@ -2041,12 +2040,15 @@ export interface FinaliseFeaturesRequest {
   readonly requestId: string;
   /** 0 selects the highest level that all nodes support. */
   readonly level: number;
+  /** Validates the request without changing anything. */
+  readonly validateOnly?: boolean | undefined;
 }
 
 export const FinaliseFeaturesRequest = {
   write(message: FinaliseFeaturesRequest, writer: Writer): Writer {
     if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
     if (message.level !== 0) writer.uint32(16).uint32(message.level);
+    if (message.validateOnly !== undefined) writer.uint32(24).bool(message.validateOnly);
     return writer;
   },
   encode(message: FinaliseFeaturesRequest): readonly Uint8Array[] {
@@ -2055,16 +2057,18 @@ export const FinaliseFeaturesRequest = {
   read(reader: Reader, end: number): FinaliseFeaturesRequest {
     let requestId_: string = '';
     let level_: number = 0;
+    let validateOnly_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: requestId_ = countValue(reader.string()); break;
         case 16: level_ = reader.uint32(); break;
+        case 24: validateOnly_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, level: level_ };
+    return { requestId: requestId_, level: level_, validateOnly: validateOnly_ };
   },
   decode(bytes: Uint8Array): FinaliseFeaturesRequest {
     return decodeMessage('FinaliseFeaturesRequest', bytes, (reader) => FinaliseFeaturesRequest.read(reader, reader.len));
@@ -2273,7 +2277,7 @@ export const adminService = {
    * them but other replicas may not have. */
   deleteRecords: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteRecords', request: DeleteRecordsRequest, response: DeleteRecordsResponse } satisfies UnaryMethod<DeleteRecordsRequest, DeleteRecordsResponse>,
   /** Appends a backup's batches at their original offsets, to a topic that `highwater topic restore`
-   * is restoring. Send it to the partition's leader. Safe to retry. Needs feature level 2. */
+   * is restoring. Send it to the partition's leader. Safe to retry. */
   restoreRecords: { kind: 'unary', path: '/highwater.v1.AdminService/RestoreRecords', request: RestoreRecordsRequest, response: RestoreRecordsResponse } satisfies UnaryMethod<RestoreRecordsRequest, RestoreRecordsResponse>,
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
   /** Fails with CONTROLLER_NOT_AVAILABLE if the broker has not registered since it started. */
@@ -2285,7 +2289,7 @@ export const adminService = {
   describeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeBroker', request: DescribeBrokerRequest, response: DescribeBrokerResponse } satisfies UnaryMethod<DescribeBrokerRequest, DescribeBrokerResponse>,
   /** Returns the offsets, sizes and traffic of the responding broker's replicas. Reads only memory. */
   describeLogs: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeLogs', request: DescribeLogsRequest, response: DescribeLogsResponse } satisfies UnaryMethod<DescribeLogsRequest, DescribeLogsResponse>,
-  /** Changes the broker settings that take effect without a restart. Needs feature level 2. */
+  /** Changes the broker settings that take effect without a restart. */
   alterBroker: { kind: 'unary', path: '/highwater.v1.AdminService/AlterBroker', request: AlterBrokerRequest, response: AlterBrokerResponse } satisfies UnaryMethod<AlterBrokerRequest, AlterBrokerResponse>,
   /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
@@ -2300,11 +2304,9 @@ export const adminService = {
   transferController: { kind: 'unary', path: '/highwater.v1.AdminService/TransferController', request: TransferControllerRequest, response: TransferControllerResponse } satisfies UnaryMethod<TransferControllerRequest, TransferControllerResponse>,
   /** Raises the cluster's feature level after an upgrade. */
   finaliseFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/FinaliseFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
-  /** Validates a FinaliseFeatures request and returns its result without changing anything. */
-  previewFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/PreviewFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
   /** Streams the cluster's event journal. */
   watchEvents: { kind: 'stream', path: '/highwater.v1.AdminService/WatchEvents', request: WatchEventsRequest, response: WatchEventsResponse } satisfies StreamMethod<WatchEventsRequest, WatchEventsResponse>,
-  /** Adds and removes ACLs atomically. This and the other access changes need feature level 2. */
+  /** Adds and removes ACLs atomically. */
   alterAcls: { kind: 'unary', path: '/highwater.v1.AdminService/AlterAcls', request: AlterAclsRequest, response: AlterAclsResponse } satisfies UnaryMethod<AlterAclsRequest, AlterAclsResponse>,
   listAcls: { kind: 'unary', path: '/highwater.v1.AdminService/ListAcls', request: ListAclsRequest, response: ListAclsResponse } satisfies UnaryMethod<ListAclsRequest, ListAclsResponse>,
   /** Creates or deletes a user, or changes its password. */

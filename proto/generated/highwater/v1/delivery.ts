@@ -549,7 +549,7 @@ export const ReleaseWorkerResponse = {
   },
 };
 
-/** Delivers the records of a queue to its workers. Needs feature level 2.
+/** Delivers the records of a queue to its workers.
  * 
  * Send requests to the leader of the partitions. A received record is acquired: no other worker
  * gets it until it is acknowledged or its lock times out, whatever happens to the connection. */

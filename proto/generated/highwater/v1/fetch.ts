@@ -299,7 +299,7 @@ export interface PartitionBatches {
   /** The `tag` of the corresponding PartitionRead. */
   readonly tag?: number | undefined;
   /** The first offset of the oldest unfinished transaction, or else the high watermark. */
-  readonly lastStableOffset?: Offset | undefined;
+  readonly lastStableOffset: Offset;
 }
 
 export const PartitionBatches = {
@@ -314,7 +314,7 @@ export const PartitionBatches = {
     if (message.caughtUp) writer.uint32(64).bool(message.caughtUp);
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(74).fork()).ldelim();
     if (message.tag !== undefined) writer.uint32(80).uint32(message.tag);
-    if (message.lastStableOffset !== undefined) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
+    if (message.lastStableOffset !== 0) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
     return writer;
   },
   encode(message: PartitionBatches): readonly Uint8Array[] {
@@ -331,7 +331,7 @@ export const PartitionBatches = {
     let caughtUp_: boolean = false;
     let failure_: Failure | undefined = undefined;
     let tag_: number | undefined = undefined;
-    let lastStableOffset_: Offset | undefined = undefined;
+    let lastStableOffset_: Offset = 0 as Offset;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -612,7 +612,7 @@ export interface PartitionRecords {
   /** The `tag` of the corresponding PartitionRead. */
   readonly tag?: number | undefined;
   /** The first offset of the oldest unfinished transaction, or else the high watermark. */
-  readonly lastStableOffset?: Offset | undefined;
+  readonly lastStableOffset: Offset;
 }
 
 export const PartitionRecords = {
@@ -627,7 +627,7 @@ export const PartitionRecords = {
     if (message.caughtUp) writer.uint32(64).bool(message.caughtUp);
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(74).fork()).ldelim();
     if (message.tag !== undefined) writer.uint32(80).uint32(message.tag);
-    if (message.lastStableOffset !== undefined) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
+    if (message.lastStableOffset !== 0) writeVarint64(writer.uint32(160), 'uint64', message.lastStableOffset);
     return writer;
   },
   encode(message: PartitionRecords): readonly Uint8Array[] {
@@ -644,7 +644,7 @@ export const PartitionRecords = {
     let caughtUp_: boolean = false;
     let failure_: Failure | undefined = undefined;
     let tag_: number | undefined = undefined;
-    let lastStableOffset_: Offset | undefined = undefined;
+    let lastStableOffset_: Offset = 0 as Offset;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {

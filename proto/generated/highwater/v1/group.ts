@@ -138,8 +138,8 @@ export const MemberHello = {
     if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
     if (message.assignor.length > 0) writer.uint32(50).string(message.assignor);
     if (message.sessionTimeoutMs !== 0) writer.uint32(56).uint32(message.sessionTimeoutMs);
-    if (message.clientHost.length > 0) writer.uint32(74).string(message.clientHost);
-    if (message.generation !== 0) writeVarint64(writer.uint32(80), 'uint64', message.generation);
+    if (message.clientHost.length > 0) writer.uint32(66).string(message.clientHost);
+    if (message.generation !== 0) writeVarint64(writer.uint32(72), 'uint64', message.generation);
     return writer;
   },
   encode(message: MemberHello): readonly Uint8Array[] {
@@ -165,8 +165,8 @@ export const MemberHello = {
         case 42: topicPattern_ = countValue(reader.string()); break;
         case 50: assignor_ = countValue(reader.string()); break;
         case 56: sessionTimeoutMs_ = reader.uint32(); break;
-        case 74: clientHost_ = countValue(reader.string()); break;
-        case 80: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
+        case 66: clientHost_ = countValue(reader.string()); break;
+        case 72: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }

@@ -695,7 +695,7 @@ export const FencePartitionResponse = {
   },
 };
 
-/** Locks, leader elections and fencing tokens. Needs feature level 2.
+/** Locks, leader elections and fencing tokens.
  * 
  * A claim is one attempt to hold a lock, from joining its queue to releasing it. It lasts for its
  * TTL after each AcquireLock or RenewLocks, whatever happens to the connection. Count the TTL from

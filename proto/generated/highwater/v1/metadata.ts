@@ -108,13 +108,9 @@ export interface MetadataUpdate {
   readonly stale: boolean;
   /** The active controller. Informational only: clients never connect to it directly. */
   readonly controller?: NodeId | undefined;
-  /** Whether `Partition.adding` and `Partition.removing` are populated. False from older brokers. */
-  readonly tellsMoves: boolean;
   /** More messages follow. Buffer `topics` and `deleted_topics`, and apply them with the next message
    * that is not continued. A topic may appear in several messages with different partitions. */
   readonly isContinued: boolean;
-  /** The cluster's finalized feature level, or 0 before the broker has any metadata. Absent means 1. */
-  readonly featureLevel?: number | undefined;
 }
 
 export const MetadataUpdate = {
@@ -128,9 +124,7 @@ export const MetadataUpdate = {
     if (message.removedBrokers.length > 0) { writer.uint32(58).fork(); for (const item of message.removedBrokers) writer.uint32(item); writer.ldelim(); }
     if (message.stale) writer.uint32(64).bool(message.stale);
     if (message.controller !== undefined) writer.uint32(72).uint32(message.controller);
-    if (message.tellsMoves) writer.uint32(80).bool(message.tellsMoves);
-    if (message.isContinued) writer.uint32(88).bool(message.isContinued);
-    if (message.featureLevel !== undefined) writer.uint32(96).uint32(message.featureLevel);
+    if (message.isContinued) writer.uint32(80).bool(message.isContinued);
     return writer;
   },
   encode(message: MetadataUpdate): readonly Uint8Array[] {
@@ -146,9 +140,7 @@ export const MetadataUpdate = {
     const removedBrokers_: NodeId[] = [];
     let stale_: boolean = false;
     let controller_: NodeId | undefined = undefined;
-    let tellsMoves_: boolean = false;
     let isContinued_: boolean = false;
-    let featureLevel_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -162,14 +154,12 @@ export const MetadataUpdate = {
         case 56: checkListLimit(removedBrokers_.length, 'removed_brokers'); removedBrokers_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'removed_brokers'))); break;
         case 64: stale_ = reader.bool(); break;
         case 72: controller_ = applyBrand(makeNodeId, reader.uint32(), 'controller'); break;
-        case 80: tellsMoves_ = reader.bool(); break;
-        case 88: isContinued_ = reader.bool(); break;
-        case 96: featureLevel_ = reader.uint32(); break;
+        case 80: isContinued_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, tellsMoves: tellsMoves_, isContinued: isContinued_, featureLevel: featureLevel_ };
+    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, isContinued: isContinued_ };
   },
   decode(bytes: Uint8Array): MetadataUpdate {
     return decodeMessage('MetadataUpdate', bytes, (reader) => MetadataUpdate.read(reader, reader.len));

@@ -75,7 +75,7 @@ export interface PartitionWrite {
   /** Required for a batch with the transactional attribute. See TransactionService. */
   readonly transactionalId?: string | undefined;
   /** Fails the write with LOCK_LOST if a later holder of the lock has fenced or written to the
-   * partition. Needs ACKS_ALL, and feature level 2: older brokers ignore this field. */
+   * partition. Needs ACKS_ALL. */
   readonly guard?: LockGuard | undefined;
 }
 

@@ -693,7 +693,7 @@ export const QueueHeartbeatResponse = {
   },
 };
 
-/** Manages queues and their workers. DeliveryService delivers the records. Needs feature level 2.
+/** Manages queues and their workers. DeliveryService delivers the records.
  * 
  * A queue is a share group, so it has a group's name, ACLs and coordinator. Find the coordinator with
  * GroupService.FindCoordinator. `request_id` and `revision` work as in AdminService. */

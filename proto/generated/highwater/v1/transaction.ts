@@ -385,7 +385,7 @@ export const AbortTransactionResponse = {
   },
 };
 
-/** Transactions, which need feature level 2. A transaction begins with its first write: a batch with
+/** Transactions. A transaction begins with its first write: a batch with
  * `PartitionWrite.transactional_id`, or a commit with `CommitOffsetsRequest.transaction`. Each
  * transaction has its own producer epoch, and its sequence numbers start at 0. */
 export const transactionService = {

@@ -48,8 +48,20 @@ describe('ListOffsets by timestamp', () => {
 
     const follower3 = { follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 };
     const end = { leaderEpoch: next.leaderEpoch, logEnd: offset(1) };
-    driver.step({ kind: 'follower-opened', ...follower3, ...end, lastEpoch: leaderEpoch(1) });
-    driver.step({ kind: 'follower-reported', ...follower3, ...end, storedEnd: offset(1) });
+    driver.step({
+      kind: 'follower-opened',
+      ...follower3,
+      ...end,
+      lastEpoch: leaderEpoch(1),
+      partitionEpoch: partitionEpoch(1),
+    });
+    driver.step({
+      kind: 'follower-reported',
+      ...follower3,
+      ...end,
+      storedEnd: offset(1),
+      logStart: offset(0),
+    });
     expect(await lookUp()).toMatchObject({ position: { offset: 0 }, timestamp: 1 });
   });
 

@@ -155,7 +155,12 @@ describe('PartitionReader after a truncation', () => {
         const value = { epoch: leaderEpoch(1), endOffset: offset(1) };
         return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
       }
-      const start = { epochStart: logEnd, from: logEnd, highWatermark: logEnd };
+      const start = {
+        epochStart: logEnd,
+        from: logEnd,
+        highWatermark: logEnd,
+        logStart: offset(0),
+      };
       send({ opened: [{ ...opened, answer: { kind: 'start', value: start } }] });
       const added = [0, 1, 2].slice(logEnd);
       const bytes = Buffer.concat(added.map((baseOffset) => batch({ baseOffset, epoch })));
@@ -206,7 +211,12 @@ describe('PartitionReader waiting on a follower', () => {
     // Both leaders have one record, from the first epoch.
     const endpoint = scriptedLeader(({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };
-      const start = { epochStart: logEnd, from: logEnd, highWatermark: logEnd };
+      const start = {
+        epochStart: logEnd,
+        from: logEnd,
+        highWatermark: logEnd,
+        logStart: offset(0),
+      };
       send({ opened: [{ ...opened, answer: { kind: 'start', value: start } }] });
       if (logEnd > 0) return;
       const bytes = batch({ baseOffset: 0, epoch });

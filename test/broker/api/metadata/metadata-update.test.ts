@@ -78,9 +78,9 @@ describe('splitUpdate', () => {
     );
     const chunks = [...splitUpdate({ ...small, topics, deletedTopics: ids })];
     for (const chunk of chunks)
-      expect(
-        Buffer.concat(MetadataUpdate.encode({ ...chunk, tellsMoves: true })).length,
-      ).toBeLessThan(limits.maxClientMessageBytes);
+      expect(Buffer.concat(MetadataUpdate.encode(chunk)).length).toBeLessThan(
+        limits.maxClientMessageBytes,
+      );
     expect(chunks.flatMap((chunk) => chunk.topics.map((topic) => topic.topicId))).toEqual(ids);
     expect(chunks.flatMap((chunk) => chunk.deletedTopics)).toEqual(ids);
     expect(chunks.filter((chunk) => !chunk.isContinued)).toEqual([chunks.at(-1)]);

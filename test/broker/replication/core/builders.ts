@@ -104,7 +104,7 @@ export function open(
   state: PartitionState,
   follower: number,
   stream = 1,
-  appliedEpoch = state.metadata?.partitionEpoch,
+  appliedEpoch = state.metadata?.partitionEpoch ?? partitionEpoch(0),
 ): Effect[] {
   return applyInput(state, {
     kind: 'follower-opened',
@@ -132,6 +132,7 @@ export function report(
     leaderEpoch: state.metadata?.leaderEpoch ?? leaderEpoch(0),
     logEnd: offset(stored),
     storedEnd: offset(stored),
+    logStart: state.log.start,
   });
 }
 
@@ -233,7 +234,7 @@ export function respondToOpen(state: PartitionState, response: OpenResponse) {
 
 export function started(state: PartitionState, epochStart: number, watermark = 0) {
   const ends = { epochStart: offset(epochStart), watermark: offset(watermark) };
-  return respondToOpen(state, { kind: 'start', from: state.log.end, ...ends });
+  return respondToOpen(state, { kind: 'start', from: state.log.end, ...ends, logStart: offset(0) });
 }
 
 export function diverged(state: PartitionState, epoch: number | undefined, end: number) {

@@ -14,13 +14,11 @@ import {
   applyInput,
   close,
   effectsOfKind,
-  events,
   leader,
   metadata,
   nodes,
   produce,
   report,
-  respondToProposal,
   stored,
   tick,
 } from './builders.ts';
@@ -146,15 +144,6 @@ describe('leader adding a follower to the ISR', () => {
     const left = metadata({ ...withoutThird, partitionEpoch: partitionEpoch(11) });
     applyInput(state, { kind: 'metadata', metadata: left });
     expect(state.watermark).toBe(3);
-  });
-
-  it('proposes another follower after the controller rejects one that is being reassigned away', () => {
-    const replicas = metadata().replicas.map((item) => ({ ...item, isLeaving: item.nodeId === 3 }));
-    const state = leader({ isr: nodes(1), replicas });
-    expect(effectsOfKind(report(state, 3, 0), 'propose')).toHaveLength(1);
-    report(state, 2, 0);
-    respondToProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(1) });
-    expect(events(tick(state, 200))).toMatchObject([{ event: 'isr-expand-proposed', added: [2] }]);
   });
 
   it('does not propose a follower until it has applied the record deletions', () => {

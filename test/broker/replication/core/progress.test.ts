@@ -49,7 +49,13 @@ describe('leader handling follower streams', () => {
   function responseTo(state: PartitionState, overrides: Partial<FollowerOpened> = {}) {
     const tail = { lastEpoch: leaderEpoch(2), logEnd: offset(6) };
     return effectsOfKind(
-      applyInput(state, { kind: 'follower-opened', ...ofSecond, ...tail, ...overrides }),
+      applyInput(state, {
+        kind: 'follower-opened',
+        partitionEpoch: partitionEpoch(1),
+        ...ofSecond,
+        ...tail,
+        ...overrides,
+      }),
       'open-response',
     )[0]?.response;
   }
@@ -105,7 +111,7 @@ describe('leader handling follower streams', () => {
     (_how, ends: Pick<FollowerReported, 'logEnd' | 'storedEnd'>) => {
       const state = leading();
       responseTo(state);
-      applyInput(state, { kind: 'follower-reported', ...ofSecond, ...ends });
+      applyInput(state, { kind: 'follower-reported', ...ofSecond, ...ends, logStart: offset(0) });
       expect(state.watermark).toBe(4);
       report(state, 2, 8);
       expect(state.watermark).toBe(8);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { decideRead, latestOffset } from '../../../../broker/replication/core/reading.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
   applyInput,
   diverged,
@@ -93,6 +93,7 @@ describe('validating a fetch position or read-your-writes token', () => {
       leaderEpoch: leaderEpoch(1),
       lastEpoch: leaderEpoch(1),
       logEnd: offset(2),
+      partitionEpoch: partitionEpoch(1),
     });
     report(state, 2, 2);
     expect(latestOffset(state)).toBe(2);

@@ -160,6 +160,7 @@ describe('acks=semi-sync writes', () => {
       leaderEpoch: state.metadata?.leaderEpoch ?? state.verifiedEpoch,
       lastEpoch: undefined,
       logEnd: state.log.start,
+      partitionEpoch: partitionEpoch(1),
     });
     const after = state.role.kind === 'leader' ? state.role.followers.get(nodeId(3)) : undefined;
     expect(after?.joinsAt).toBe(3);

@@ -86,6 +86,7 @@ const start = {
   from: offset(3),
   epochStart: offset(3),
   watermark: offset(3),
+  logStart: offset(0),
 } as const;
 
 describeInput(
@@ -176,7 +177,13 @@ const inEpoch = { ...ofSecond, leaderEpoch: leaderEpoch(1) };
 
 describeInput(
   leading,
-  { kind: 'follower-reported', ...inEpoch, logEnd: offset(2), storedEnd: offset(2) },
+  {
+    kind: 'follower-reported',
+    ...inEpoch,
+    logEnd: offset(2),
+    storedEnd: offset(2),
+    logStart: offset(0),
+  },
   { ...ofOthers, 'of another epoch': { leaderEpoch: leaderEpoch(0) } },
   {
     deposed,
@@ -190,6 +197,7 @@ describeInput(
           ...inEpoch,
           lastEpoch: leaderEpoch(0),
           logEnd: offset(2),
+          partitionEpoch: partitionEpoch(1),
         });
       },
     ),
@@ -206,8 +214,15 @@ const restarted = {
 };
 
 describeInput(
-  after(leader, (state) => applyInput(state, { kind: 'follower-opened', ...restarted, stream: 2 })),
-  { kind: 'follower-opened', ...restarted, stream: 3 },
+  after(leader, (state) =>
+    applyInput(state, {
+      kind: 'follower-opened',
+      ...restarted,
+      stream: 2,
+      partitionEpoch: partitionEpoch(1),
+    }),
+  ),
+  { kind: 'follower-opened', ...restarted, stream: 3, partitionEpoch: partitionEpoch(1) },
   {
     'that is a repeat': { stream: 2 },
     'of an earlier stream': { stream: 1 },

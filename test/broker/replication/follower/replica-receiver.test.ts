@@ -47,7 +47,7 @@ describe('follower on a slow disk', () => {
     send: SendFrame,
   ): void {
     const highWatermark = offset(0);
-    const value = { from: logEnd, epochStart: offset(0), highWatermark };
+    const value = { from: logEnd, epochStart: offset(0), highWatermark, logStart: offset(0) };
     send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
     for (let at = Number(logEnd); at < records; at++) {
       const bytes = batch({ baseOffset: at, payload: 1_200, epoch: 1 });
@@ -130,7 +130,7 @@ describe('follower record deletions', () => {
     const endpoint = scriptedLeader(
       ({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
         const none = offset(0);
-        const value = { from: logEnd, epochStart: none, highWatermark: none };
+        const value = { from: logEnd, epochStart: none, highWatermark: none, logStart: offset(0) };
         send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
         for (let at = 0; at < 6; at++) {
           const bytes = batch({ baseOffset: at, payload: 100, epoch: 1 });

@@ -327,7 +327,7 @@ describe('leader-side replication with a stale link from a restarted follower', 
 
   const ends = { logEnd: offset(1), storedEnd: offset(1) };
   const report: Partial<FollowerFrame> = {
-    reports: [{ slot: 1, stream: 1, leaderEpoch: leaderEpoch(1), ...ends }],
+    reports: [{ slot: 1, stream: 1, leaderEpoch: leaderEpoch(1), ...ends, logStart: offset(0) }],
   };
 
   it('keeps the new stream when the old link closes', async () => {

@@ -43,8 +43,13 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
       leaderEpoch,
       logEnd,
     };
-    driver.step({ kind: 'follower-opened', ...stream, lastEpoch: undefined });
-    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd });
+    driver.step({
+      kind: 'follower-opened',
+      ...stream,
+      lastEpoch: undefined,
+      partitionEpoch: partitionEpoch(1),
+    });
+    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd, logStart: offset(0) });
   }
   const accept = (): void => {
     const sets = { isr: nodes(2, 1, 3), semiSyncMembers: [], semiSyncReplicas: 0 };

@@ -2,7 +2,12 @@ import { FollowerFeed } from '../../../../broker/replication/leader/follower-fee
 import type { LogSubscriber, Replica } from '../../../../broker/replication/replica.ts';
 import { FollowerFrame } from '../../../../proto/generated/highwater/peer/v1/replication.ts';
 import { nodeId, partitionNumber, topicId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import {
+  brokerEpoch,
+  leaderEpoch,
+  offset,
+  partitionEpoch,
+} from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import type { VirtualTime } from '../../../support/runtime/virtual-time.ts';
@@ -78,10 +83,16 @@ export function createFeed(
     const epoch = { leaderEpoch: leaderEpoch(1), brokerEpoch: brokerEpoch(1) };
     const end = { lastEpoch: undefined, logEnd: offset(0), stream: 1 };
     const place = { slot: partition + 1, topicId: theTopic, partition: partitionNumber(partition) };
-    const open = [{ ...place, ...epoch, ...end }];
+    const open = [{ ...place, ...epoch, ...end, partitionEpoch: partitionEpoch(1) }];
     const header = Buffer.concat(FollowerFrame.encode({ open, reports: [], close: [] }));
     feed.handlers.onFrame(header, Buffer.alloc(0));
-    const start = { kind: 'start', from: offset(0), epochStart: offset(0), watermark: offset(0) };
+    const start = {
+      kind: 'start',
+      from: offset(0),
+      epochStart: offset(0),
+      watermark: offset(0),
+      logStart: offset(0),
+    };
     feed.respondToOpen(replica, {
       kind: 'open-response',
       follower,

@@ -17,7 +17,12 @@ export async function startFollower() {
     (opening, toFollower) => {
       openRequests.push(opening);
       send = toFollower;
-      const value = { from: opening.logEnd, epochStart: offset(0), highWatermark: offset(0) };
+      const value = {
+        from: opening.logEnd,
+        epochStart: offset(0),
+        highWatermark: offset(0),
+        logStart: offset(0),
+      };
       send({ opened: [{ ...entry(), answer: { kind: 'start', value } }] });
     },
     ({ logEnd, storedEnd }) => void reports.push({ logEnd, storedEnd }),

@@ -8,7 +8,12 @@ import {
   LeaderFrame,
 } from '../../../../proto/generated/highwater/peer/v1/replication.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import {
+  brokerEpoch,
+  leaderEpoch,
+  offset,
+  partitionEpoch,
+} from '../../../../proto/model/offset.ts';
 import { checkProducedBatch } from '../../../../proto/records/produce-check.ts';
 import type { LinkEndpoint, LinkStream } from '../../../../proto/runtime/link.ts';
 import { noPeers } from '../../../support/no-peers.ts';
@@ -57,6 +62,7 @@ export function openFollowers(driver: PartitionDriver): void {
     driver.step({
       ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
       ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
+      partitionEpoch: partitionEpoch(1),
     });
 }
 
@@ -65,13 +71,13 @@ export function report(
   driver: PartitionDriver,
   follower: number,
   end: number,
-  logStart?: number,
+  logStart: number = driver.state.log.start,
 ): void {
   driver.step({
     kind: 'follower-reported',
     ...{ follower: nodeId(follower), brokerEpoch: brokerEpoch(follower) },
     ...{ stream: 1, leaderEpoch: leaderEpoch(1), logEnd: offset(end), storedEnd: offset(end) },
-    logStart: logStart === undefined ? undefined : offset(logStart),
+    logStart: offset(logStart),
   });
 }
 
@@ -121,7 +127,11 @@ export async function startLeaderWithLinks(limits: Partial<LogLimits> = {}) {
       const lastEpoch = logEnd === 0 ? undefined : leaderEpoch(1);
       const end = { stream, lastEpoch, logEnd: offset(logEnd) };
       const epochs = { leaderEpoch: leaderEpoch(epoch), brokerEpoch: brokerEpoch(incarnation) };
-      sendFrame({ open: [{ slot: 1, topicId, partition, ...epochs, ...end }] });
+      sendFrame({
+        open: [
+          { slot: 1, topicId, partition, ...epochs, ...end, partitionEpoch: partitionEpoch(1) },
+        ],
+      });
     };
     const stall = () => {
       const waiting: NonNullable<typeof stalled> = [];

@@ -2,7 +2,7 @@ import { ReplicaManager } from '../../../../broker/replication/replica-manager.t
 import { ReplicationStreams } from '../../../../broker/replication/replication-streams.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch } from '../../../../proto/model/offset.ts';
+import { brokerEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../../support/no-peers.ts';
@@ -79,8 +79,13 @@ export async function startManagedLeader() {
     const incarnation = empty.brokers.get(follower)?.brokerEpoch ?? brokerEpoch(0);
     const logEnd = driver.log.endOffset;
     const stream = { follower, brokerEpoch: incarnation, stream: 1, leaderEpoch, logEnd };
-    driver.step({ kind: 'follower-opened', ...stream, lastEpoch: undefined });
-    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd });
+    driver.step({
+      kind: 'follower-opened',
+      ...stream,
+      lastEpoch: undefined,
+      partitionEpoch: partitionEpoch(1),
+    });
+    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd, logStart: offset(0) });
     driver.step({ kind: 'transfer', successor: follower, deadlineMs: driver.nowMs + 1_000 });
   };
   return { world, manager, driver, leaderEpoch, stall, transfer };

@@ -355,7 +355,6 @@ const grpcRows = [
   grpc(adminService.changeVoter, { ...absentNode, remove: true }, 'alter cluster'),
   grpc(adminService.transferController, absentNode, 'alter cluster'),
   grpc(adminService.finaliseFeatures, {}, 'alter cluster'),
-  grpc(adminService.previewFeatures, {}, 'alter cluster'),
   listing(
     'orders',
     grpc(adminService.watchEvents, {}, 'describe cluster', 'describe topic orders'),

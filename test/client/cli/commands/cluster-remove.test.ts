@@ -67,12 +67,4 @@ describe('highwater cluster remove', () => {
     expect(code).toBe(130);
     expect(err).toMatch(/continues in the background.*highwater cluster drain 2 --undo/);
   });
-
-  it('keeps waiting when an older broker does not report reassignments', async () => {
-    cluster.tellsMoves = false;
-    cluster.completesReassignments = false;
-    const stop = new AbortController();
-    cluster.clientClock.after(60_000, () => stop.abort());
-    expect(await remove('2', stop.signal)).toMatchObject({ code: 130 });
-  });
 });

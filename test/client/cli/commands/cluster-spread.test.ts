@@ -169,20 +169,4 @@ describe('highwater cluster spread', () => {
     expect(assignments().filter((assignment) => assignment === '2,1')).toHaveLength(3);
     expect(code).toBe(0);
   });
-
-  it('changes nothing when an older broker does not report reassignments', async () => {
-    cluster.tellsMoves = false;
-    const client = await cluster.connect();
-    const { code, err } = await spread('');
-    expect(code).toBe(1);
-    expect(err).toContain('upgrade it or connect to another broker');
-    expect(new Set(assignments())).toEqual(new Set(['1,2']));
-
-    cluster.tellsMoves = true;
-    cluster.completesReassignments = false;
-    const [partition] = partitions();
-    if (partition !== undefined) partition.target = [3, 2].map(nodeId);
-    // The client's cached metadata still comes from the older broker.
-    expect(await cluster.run(client.admin.reassignments())).toMatchObject([{ replicas: [3, 2] }]);
-  });
 });

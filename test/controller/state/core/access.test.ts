@@ -38,13 +38,6 @@ describe('access changes', () => {
     ]);
   });
 
-  it('are rejected at feature level 1', () => {
-    for (const decide of changes)
-      expect(decide({ ...clusterOf(1), featureLevel: 1 })).toMatchObject({
-        code: 'UNSUPPORTED_VERSION',
-      });
-  });
-
   it.each([
     { principal: 'anna' },
     { principal: 'User:' },

@@ -31,7 +31,6 @@ describe('decideFeatureLevel', () => {
     [2, voters(2, undefined), 'node 8 has not connected to the active controller'],
   ])('names the node that prevents an upgrade (%#)', (featureMax, controllers, hindrance) => {
     const world = new DecisionWorld([1]);
-    world.image = { ...world.image, featureLevel: 1 };
     world.commit(world.register(1, 2, { featureMax }));
     const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
     expect(world.commit(ask(0))).toEqual({ level: 1, hindrance });
@@ -42,7 +41,6 @@ describe('decideFeatureLevel', () => {
 
   it('raises the level to the highest that all nodes support and never lowers it', () => {
     const world = new DecisionWorld([1]);
-    world.image = { ...world.image, featureLevel: 1 };
     world.commit(world.register(1, 2, { featureMax: 3 }));
     world.commit(world.register(2, 1, { featureMax: 2 }));
     expect(rejection(decideFeatureLevel(world.image, 3, voters(5)))).toMatchObject({

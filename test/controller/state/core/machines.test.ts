@@ -10,7 +10,6 @@ import { decideDraw, draws } from '../random-cluster.ts';
 /** One broker per letter, which names its machine. */
 function worldOn(machines: string): DecisionWorld {
   const world = new DecisionWorld([], { rebalanceIntervalMs: 100 });
-  world.image = { ...world.image, featureLevel: 2 };
   for (const [index, machine] of machines.split('').entries())
     world.restart(index + 1, 1, { machine });
   return world;
@@ -120,11 +119,5 @@ describe('the machine rule', () => {
     world.commit(reassign(world, [1, 2, 4]));
     world.commit(reassign(world, []));
     expect(targetReplicas(world.partition('orders'))).toEqual([1, 2, 3]);
-  });
-
-  it('refuses a machine name that the feature level cannot record', () => {
-    const world = worldOn('');
-    world.image = { ...world.image, featureLevel: 1 };
-    expect(rejection(world.register(1, 1, { machine: 'a' })).code).toBe('UNSUPPORTED_VERSION');
   });
 });

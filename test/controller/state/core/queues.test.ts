@@ -69,8 +69,4 @@ describe('queue changes', () => {
   ])('with %s="%s" fail with %s', (setting, value, code) => {
     expect(create(empty, { [setting]: value })).toMatchObject({ code });
   });
-
-  it('are rejected at feature level 1', () => {
-    expect(create({ ...empty, featureLevel: 1 })).toMatchObject({ code: 'UNSUPPORTED_VERSION' });
-  });
 });

@@ -7,7 +7,7 @@ import { Position } from '../../../highwater/v1/common.ts';
 /** A record value in the internal groups topic. The record key identifies the group, member or
  * offset, and a tombstone deletes it. This is a disk format: fields may only be added. */
 export interface GroupRecord {
-  /** Format version. Readers skip records with an unknown version. */
+  /** Format version. A coordinator does not load a log with an unknown version. */
   readonly version: number;
   readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
 }
@@ -216,7 +216,7 @@ export const ClassicProtocol = {
   },
 };
 
-/** A worker of a queue. Since feature level 2. */
+/** A worker of a queue. */
 export interface ShareMemberState {
   readonly clientId: string;
   readonly remoteHost: string;
@@ -278,13 +278,13 @@ export const MemberState = {
   write(message: MemberState, writer: Writer): Writer {
     if (message.instance.length > 0) writer.uint32(10).string(message.instance);
     if (message.clientHost.length > 0) writer.uint32(18).string(message.clientHost);
-    for (const item of message.topics) writer.uint32(34).string(item);
-    if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
-    if (message.sessionTimeoutMs !== 0) writer.uint32(48).uint32(message.sessionTimeoutMs);
-    for (const item of message.held) HeldPartition.write(item, writer.uint32(58).fork()).ldelim();
-    for (const item of message.target) PartitionKey.write(item, writer.uint32(66).fork()).ldelim();
-    if (message.polling !== undefined) PollingState.write(message.polling, writer.uint32(74).fork()).ldelim();
-    if (message.subscriber !== undefined) SubscriberState.write(message.subscriber, writer.uint32(82).fork()).ldelim();
+    for (const item of message.topics) writer.uint32(26).string(item);
+    if (message.topicPattern.length > 0) writer.uint32(34).string(message.topicPattern);
+    if (message.sessionTimeoutMs !== 0) writer.uint32(40).uint32(message.sessionTimeoutMs);
+    for (const item of message.held) HeldPartition.write(item, writer.uint32(50).fork()).ldelim();
+    for (const item of message.target) PartitionKey.write(item, writer.uint32(58).fork()).ldelim();
+    if (message.polling !== undefined) PollingState.write(message.polling, writer.uint32(66).fork()).ldelim();
+    if (message.subscriber !== undefined) SubscriberState.write(message.subscriber, writer.uint32(74).fork()).ldelim();
     return writer;
   },
   encode(message: MemberState): readonly Uint8Array[] {
@@ -305,13 +305,13 @@ export const MemberState = {
       switch (tag) {
         case 10: instance_ = countValue(reader.string()); break;
         case 18: clientHost_ = countValue(reader.string()); break;
-        case 34: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
-        case 42: topicPattern_ = countValue(reader.string()); break;
-        case 48: sessionTimeoutMs_ = reader.uint32(); break;
-        case 58: checkListLimit(held_.length, 'held', 100000); held_.push(HeldPartition.read(reader, beginNested(reader))); break;
-        case 66: checkListLimit(target_.length, 'target', 100000); target_.push(PartitionKey.read(reader, beginNested(reader))); break;
-        case 74: polling_ = PollingState.read(reader, beginNested(reader)); break;
-        case 82: subscriber_ = SubscriberState.read(reader, beginNested(reader)); break;
+        case 26: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
+        case 34: topicPattern_ = countValue(reader.string()); break;
+        case 40: sessionTimeoutMs_ = reader.uint32(); break;
+        case 50: checkListLimit(held_.length, 'held', 100000); held_.push(HeldPartition.read(reader, beginNested(reader))); break;
+        case 58: checkListLimit(target_.length, 'target', 100000); target_.push(PartitionKey.read(reader, beginNested(reader))); break;
+        case 66: polling_ = PollingState.read(reader, beginNested(reader)); break;
+        case 74: subscriber_ = SubscriberState.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }

@@ -224,7 +224,7 @@ export const FeatureLevelFinalised = {
   },
 };
 
-/** All dynamic settings of a broker after the change. Since feature level 2. */
+/** All dynamic settings of a broker after the change. */
 export interface BrokerConfigChanged {
   /** A node ID, or 0 for the defaults of all brokers. */
   readonly broker: number;
@@ -317,9 +317,8 @@ export interface BrokerRegistered {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
-  /** Needs feature level 2. */
   readonly listeners: readonly BrokerListener[];
-  /** Absent if the broker is a machine of its own. Requires feature level 2. */
+  /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
 }
 
@@ -1098,7 +1097,7 @@ export const RequestDone = {
   },
 };
 
-/** Creates a queue, or replaces all its explicit settings. Since feature level 2. */
+/** Creates a queue, or replaces all its explicit settings. */
 export interface QueueChanged {
   readonly name: string;
   readonly queueId: string;

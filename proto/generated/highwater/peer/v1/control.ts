@@ -38,9 +38,8 @@ export interface RegisterBrokerRequest {
   readonly featureMax: number;
   /** Replicas with corruption below their stored end. A full list (20,000) stands for all replicas. */
   readonly damaged: readonly DamagedReplica[];
-  /** Needs feature level 2. */
   readonly listeners: readonly BrokerListener[];
-  /** Absent if the broker is a machine of its own. Requires feature level 2. */
+  /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
 }
 
@@ -255,10 +254,9 @@ export interface HeartbeatResponse {
   readonly revision: Revision;
   /** The controller's current Raft term. */
   readonly term: Term;
-  /** The controller's clock in epoch milliseconds. Older versions omit it. */
-  readonly wallMs?: number | undefined;
-  /** This heartbeat unfenced the broker, which may not know that it was fenced. Older versions never
-   * set it. */
+  /** The controller's clock in epoch milliseconds. */
+  readonly wallMs: number;
+  /** This heartbeat unfenced the broker, which may not know that it was fenced. */
   readonly wasFenced: boolean;
 }
 
@@ -269,11 +267,11 @@ export const HeartbeatResponse = {
     if (message.fenced) writer.uint32(24).bool(message.fenced);
     if (message.mayShutDown) writer.uint32(32).bool(message.mayShutDown);
     if (message.nextStorageStamp !== 0) writeVarint64(writer.uint32(40), 'uint64', message.nextStorageStamp);
-    if (message.sessionMs !== 0) writer.uint32(56).uint32(message.sessionMs);
-    if (message.revision !== 0) writeVarint64(writer.uint32(64), 'uint64', message.revision);
-    if (message.term !== 0) writeVarint64(writer.uint32(72), 'uint64', message.term);
-    if (message.wallMs !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.wallMs);
-    if (message.wasFenced) writer.uint32(88).bool(message.wasFenced);
+    if (message.sessionMs !== 0) writer.uint32(48).uint32(message.sessionMs);
+    if (message.revision !== 0) writeVarint64(writer.uint32(56), 'uint64', message.revision);
+    if (message.term !== 0) writeVarint64(writer.uint32(64), 'uint64', message.term);
+    if (message.wallMs !== 0) writeVarint64(writer.uint32(72), 'uint64', message.wallMs);
+    if (message.wasFenced) writer.uint32(80).bool(message.wasFenced);
     return writer;
   },
   encode(message: HeartbeatResponse): readonly Uint8Array[] {
@@ -288,7 +286,7 @@ export const HeartbeatResponse = {
     let sessionMs_: number = 0;
     let revision_: Revision = 0 as Revision;
     let term_: Term = 0 as Term;
-    let wallMs_: number | undefined = undefined;
+    let wallMs_: number = 0;
     let wasFenced_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -298,11 +296,11 @@ export const HeartbeatResponse = {
         case 24: fenced_ = reader.bool(); break;
         case 32: mayShutDown_ = reader.bool(); break;
         case 40: nextStorageStamp_ = readVarint64(reader, 'uint64', 'next_storage_stamp'); break;
-        case 56: sessionMs_ = reader.uint32(); break;
-        case 64: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
-        case 72: term_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'term'), 'term'); break;
-        case 80: wallMs_ = readVarint64(reader, 'uint64', 'wall_ms'); break;
-        case 88: wasFenced_ = reader.bool(); break;
+        case 48: sessionMs_ = reader.uint32(); break;
+        case 56: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        case 64: term_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'term'), 'term'); break;
+        case 72: wallMs_ = readVarint64(reader, 'uint64', 'wall_ms'); break;
+        case 80: wasFenced_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -370,8 +368,7 @@ export interface PartitionProposal {
   /** The leader cannot lead in this epoch and requests an election. */
   readonly resigns: boolean;
   /** Offers to yield leadership, because the replicas leaving the ISR cannot reach the leader. This
-   * node is one of them and has all acknowledged records. Older controllers only shrink the
-   * ISR. */
+   * node is one of them and has all acknowledged records. */
   readonly offeredTo?: NodeId | undefined;
 }
 
@@ -610,12 +607,12 @@ export interface PromiseAnswer {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly suspect: boolean;
-  /** Epoch of the last stored record. Absent for an empty log, and from older versions. */
+  /** Epoch of the last stored record. Absent for an empty log. */
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** The first offset of `last_epoch` in this log. */
   readonly lastEpochStart?: Offset | undefined;
-  /** The log start offset. Older versions omit it. */
-  readonly logStart?: Offset | undefined;
+  /** The log start offset. */
+  readonly logStart: Offset;
 }
 
 export const PromiseAnswer = {
@@ -628,7 +625,7 @@ export const PromiseAnswer = {
     if (message.suspect) writer.uint32(48).bool(message.suspect);
     if (message.lastEpoch !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.lastEpoch);
     if (message.lastEpochStart !== undefined) writeVarint64(writer.uint32(64), 'uint64', message.lastEpochStart);
-    if (message.logStart !== undefined) writeVarint64(writer.uint32(72), 'uint64', message.logStart);
+    if (message.logStart !== 0) writeVarint64(writer.uint32(72), 'uint64', message.logStart);
     return writer;
   },
   encode(message: PromiseAnswer): readonly Uint8Array[] {
@@ -643,7 +640,7 @@ export const PromiseAnswer = {
     let suspect_: boolean = false;
     let lastEpoch_: LeaderEpoch | undefined = undefined;
     let lastEpochStart_: Offset | undefined = undefined;
-    let logStart_: Offset | undefined = undefined;
+    let logStart_: Offset = 0 as Offset;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -703,7 +700,7 @@ export interface ForwardRequest {
 export const ForwardRequest = {
   write(message: ForwardRequest, writer: Writer): Writer {
     if (message.path.length > 0) writer.uint32(10).string(message.path);
-    if (message.request.length > 0) writer.uint32(26).bytes(message.request);
+    if (message.request.length > 0) writer.uint32(18).bytes(message.request);
     return writer;
   },
   encode(message: ForwardRequest): readonly Uint8Array[] {
@@ -716,7 +713,7 @@ export const ForwardRequest = {
       const tag = reader.tag();
       switch (tag) {
         case 10: path_ = countValue(reader.string()); break;
-        case 26: request_ = countValue(asBuffer(reader.bytes())); break;
+        case 18: request_ = countValue(asBuffer(reader.bytes())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -867,15 +864,15 @@ export interface MeetResponse {
   readonly storageId: StorageId;
   /** Set if the node belongs to a cluster, possibly as a result of this request. */
   readonly clusterId?: string | undefined;
-  /** The highest feature level that an unformatted node supports. Absent means 1. */
-  readonly featureMax?: number | undefined;
+  /** The highest feature level that the node supports. */
+  readonly featureMax: number;
 }
 
 export const MeetResponse = {
   write(message: MeetResponse, writer: Writer): Writer {
     if (message.storageId.length > 0) writer.uint32(10).string(message.storageId);
     if (message.clusterId !== undefined) writer.uint32(18).string(message.clusterId);
-    if (message.featureMax !== undefined) writer.uint32(24).uint32(message.featureMax);
+    if (message.featureMax !== 0) writer.uint32(24).uint32(message.featureMax);
     return writer;
   },
   encode(message: MeetResponse): readonly Uint8Array[] {
@@ -884,7 +881,7 @@ export const MeetResponse = {
   read(reader: Reader, end: number): MeetResponse {
     let storageId_: StorageId = '' as StorageId;
     let clusterId_: string | undefined = undefined;
-    let featureMax_: number | undefined = undefined;
+    let featureMax_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -906,15 +903,15 @@ export const MeetResponse = {
 export interface Formation {
   readonly clusterId: ClusterId;
   readonly voters: readonly FoundingVoter[];
-  /** The highest level that all initial voters support. Absent means 1. */
-  readonly featureLevel?: number | undefined;
+  /** The highest level that all initial voters support. */
+  readonly featureLevel: number;
 }
 
 export const Formation = {
   write(message: Formation, writer: Writer): Writer {
     if (message.clusterId.length > 0) writer.uint32(10).string(message.clusterId);
     for (const item of message.voters) FoundingVoter.write(item, writer.uint32(18).fork()).ldelim();
-    if (message.featureLevel !== undefined) writer.uint32(24).uint32(message.featureLevel);
+    if (message.featureLevel !== 0) writer.uint32(24).uint32(message.featureLevel);
     return writer;
   },
   encode(message: Formation): readonly Uint8Array[] {
@@ -923,7 +920,7 @@ export const Formation = {
   read(reader: Reader, end: number): Formation {
     let clusterId_: ClusterId = '' as ClusterId;
     const voters_: FoundingVoter[] = [];
-    let featureLevel_: number | undefined = undefined;
+    let featureLevel_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {

@@ -54,8 +54,8 @@ export interface OpenReplica {
   readonly logEnd: Offset;
   /** An attempt counter kept by the follower. Messages with an older value are ignored. */
   readonly stream: number;
-  /** The partition epoch that the follower has applied. Older versions omit it. */
-  readonly partitionEpoch?: PartitionEpoch | undefined;
+  /** The partition epoch that the follower has applied. */
+  readonly partitionEpoch: PartitionEpoch;
 }
 
 export const OpenReplica = {
@@ -68,7 +68,7 @@ export const OpenReplica = {
     if (message.lastEpoch !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.lastEpoch);
     if (message.logEnd !== 0) writeVarint64(writer.uint32(56), 'uint64', message.logEnd);
     if (message.stream !== 0) writeVarint64(writer.uint32(64), 'uint64', message.stream);
-    if (message.partitionEpoch !== undefined) writeVarint64(writer.uint32(72), 'uint64', message.partitionEpoch);
+    if (message.partitionEpoch !== 0) writeVarint64(writer.uint32(72), 'uint64', message.partitionEpoch);
     return writer;
   },
   encode(message: OpenReplica): readonly Uint8Array[] {
@@ -83,7 +83,7 @@ export const OpenReplica = {
     let lastEpoch_: LeaderEpoch | undefined = undefined;
     let logEnd_: Offset = 0 as Offset;
     let stream_: number = 0;
-    let partitionEpoch_: PartitionEpoch | undefined = undefined;
+    let partitionEpoch_: PartitionEpoch = 0 as PartitionEpoch;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -117,8 +117,8 @@ export interface ReplicaReport {
    * report, or before it reaches the start of the leader's epoch. */
   readonly storedEnd?: Offset | undefined;
   readonly stream: number;
-  /** The durable log start offset. Older versions omit it. */
-  readonly logStart?: Offset | undefined;
+  /** The durable log start offset. */
+  readonly logStart: Offset;
 }
 
 export const ReplicaReport = {
@@ -128,7 +128,7 @@ export const ReplicaReport = {
     if (message.logEnd !== 0) writeVarint64(writer.uint32(24), 'uint64', message.logEnd);
     if (message.storedEnd !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.storedEnd);
     if (message.stream !== 0) writeVarint64(writer.uint32(40), 'uint64', message.stream);
-    if (message.logStart !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.logStart);
+    if (message.logStart !== 0) writeVarint64(writer.uint32(48), 'uint64', message.logStart);
     return writer;
   },
   encode(message: ReplicaReport): readonly Uint8Array[] {
@@ -140,7 +140,7 @@ export const ReplicaReport = {
     let logEnd_: Offset = 0 as Offset;
     let storedEnd_: Offset | undefined = undefined;
     let stream_: number = 0;
-    let logStart_: Offset | undefined = undefined;
+    let logStart_: Offset = 0 as Offset;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -281,8 +281,8 @@ export interface StreamStart {
   readonly highWatermark: Offset;
   /** The offset at which batches start: the follower's log end offset. */
   readonly from: Offset;
-  /** The leader's log start offset. Older versions omit it. */
-  readonly logStart?: Offset | undefined;
+  /** The leader's log start offset. */
+  readonly logStart: Offset;
   /** For an empty follower of a tiered topic: a producer snapshot of the batches below `from`. */
   readonly producers?: Buffer | undefined;
 }
@@ -291,9 +291,9 @@ export const StreamStart = {
   write(message: StreamStart, writer: Writer): Writer {
     if (message.epochStart !== 0) writeVarint64(writer.uint32(8), 'uint64', message.epochStart);
     if (message.highWatermark !== 0) writeVarint64(writer.uint32(16), 'uint64', message.highWatermark);
-    if (message.from !== 0) writeVarint64(writer.uint32(32), 'uint64', message.from);
-    if (message.logStart !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.logStart);
-    if (message.producers !== undefined) writer.uint32(50).bytes(message.producers);
+    if (message.from !== 0) writeVarint64(writer.uint32(24), 'uint64', message.from);
+    if (message.logStart !== 0) writeVarint64(writer.uint32(32), 'uint64', message.logStart);
+    if (message.producers !== undefined) writer.uint32(42).bytes(message.producers);
     return writer;
   },
   encode(message: StreamStart): readonly Uint8Array[] {
@@ -303,16 +303,16 @@ export const StreamStart = {
     let epochStart_: Offset = 0 as Offset;
     let highWatermark_: Offset = 0 as Offset;
     let from_: Offset = 0 as Offset;
-    let logStart_: Offset | undefined = undefined;
+    let logStart_: Offset = 0 as Offset;
     let producers_: Buffer | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: epochStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'epoch_start'), 'epoch_start'); break;
         case 16: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
-        case 32: from_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'from'), 'from'); break;
-        case 40: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
-        case 50: producers_ = countValue(asBuffer(reader.bytes())); break;
+        case 24: from_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'from'), 'from'); break;
+        case 32: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
+        case 42: producers_ = countValue(asBuffer(reader.bytes())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }

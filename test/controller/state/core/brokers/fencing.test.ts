@@ -123,7 +123,12 @@ describe('fencing with many partitions', () => {
     world.settle();
     const { elections } = world.maintenance;
     const reportAll = (id: number): void => {
-      const log = { verifiedEpoch: leaderEpoch(1), storedEnd: offset(0), suspect: false };
+      const log = {
+        verifiedEpoch: leaderEpoch(1),
+        storedEnd: offset(0),
+        logStart: offset(0),
+        suspect: false,
+      };
       const reports = Array.from(elections.open.values(), (election) => ({ ...election, ...log }));
       recordReports(elections, world.image, world.broker(id), reports);
       world.nowMs += 1_000;

@@ -125,15 +125,6 @@ describe('broker registration', () => {
     });
   });
 
-  it('rejects named listeners below feature level 2', () => {
-    const world = new DecisionWorld();
-    world.image = { ...world.image, featureLevel: 1 };
-    const listeners = [{ name: 'outside', host: 'a', port: 1 }];
-    expect(rejection(world.register(9, 1, { listeners })).message).toContain(
-      'need feature level 2',
-    );
-  });
-
   it.each([
     ['UNSUPPORTED_VERSION', { featureMin: 3, featureMax: 4 }],
     ['INVALID_REQUEST', { port: 0 }],

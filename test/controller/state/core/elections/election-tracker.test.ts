@@ -62,6 +62,7 @@ describe('partition election', () => {
       leaderEpoch: leaderEpoch(1),
       verifiedEpoch: leaderEpoch(1),
       storedEnd: offset(5),
+      logStart: offset(0),
       suspect: false,
     };
     const { brokerEpoch } = world.broker(2);
@@ -81,6 +82,7 @@ describe('partition election', () => {
       leaderEpoch: leaderEpoch(2),
       verifiedEpoch: leaderEpoch(1),
       storedEnd: offset(5),
+      logStart: offset(0),
       suspect: false,
     };
     const { brokerEpoch } = world.broker(2);

@@ -16,6 +16,7 @@ function report(node: number, verified: number, end: number, isSuspect = false):
     verifiedEpoch: leaderEpoch(verified),
     storedEnd: offset(end),
     isSuspect,
+    logStart: offset(0),
   };
 }
 

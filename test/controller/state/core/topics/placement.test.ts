@@ -169,7 +169,12 @@ function takenOver(world: DecisionWorld, lost: number): number[] {
   const { hosting, brokers } = world.image;
   const { elections } = world.maintenance;
   world.heartbeat(lost, { diskFailing: true });
-  const log = { verifiedEpoch: leaderEpoch(0), storedEnd: offset(0), suspect: false };
+  const log = {
+    verifiedEpoch: leaderEpoch(0),
+    storedEnd: offset(0),
+    logStart: offset(0),
+    suspect: false,
+  };
   const reports = [...elections.open.values()].map((election) => ({ ...election, ...log }));
   for (const broker of brokers.values()) recordReports(elections, world.image, broker, reports);
   world.passGrace();
