@@ -120,7 +120,7 @@ async function waitForLeadership(address: string, topicId: string): Promise<void
   const query = { topicId: topicId as TopicId, topic: '', partition, at };
   const request = { partitions: [query], level: 'leader' } as const;
   await until(
-    () => channelTo(address).unary(fetchService.listOffsets, request, { deadlineMs: 5_000 }),
+    () => channelTo(address).unary(fetchService.listOffsets, request, { timeoutMs: 5_000 }),
     ({ partitions }) => partitions[0]?.failure === undefined,
     `${address} leads the topic`,
   );

@@ -101,7 +101,7 @@ export class BrokerCalls {
       handler(method.request.decode(bytes), caller).then(encode);
     this.#local.set(method.number, run);
     this.#remote.set(method.number, (call) => {
-      const deadlineMs = this.#options.clock.now() + call.deadlineMs;
+      const deadlineMs = this.#options.clock.now() + call.timeoutMs;
       return run(messageBytes(call), { nodeId: call.peer.nodeId, deadlineMs }).then(toLinkMessage);
     });
   }

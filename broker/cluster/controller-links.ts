@@ -90,7 +90,7 @@ export class ControllerLinks {
     controller: NodeId,
     method: ControlMethod<Request, Response>,
     message: Request,
-    deadlineMs: number,
+    timeoutMs: number,
   ): Promise<Response> {
     const requests = (bulkMethods.has(method) ? this.#bulk : this.#control).requestsTo(controller);
     if (requests === undefined) {
@@ -102,7 +102,7 @@ export class ControllerLinks {
       const text = `too many requests in flight to controller ${controller} (limit ${maxClientRequests}); retry later`;
       return Promise.reject(new HighwaterError('OVERLOADED', text));
     }
-    return callControl(requests, method, message, deadlineMs);
+    return callControl(requests, method, message, timeoutMs);
   }
 
   close(): void {

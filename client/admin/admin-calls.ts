@@ -87,7 +87,7 @@ export class AdminCalls {
           address = resolveTarget === undefined ? candidate : resolveTarget();
           if (address !== undefined)
             return await this.#channels.call(address, method, request, {
-              deadlineMs: Math.min(remainingMs, attemptTimeoutMs),
+              timeoutMs: Math.min(remainingMs, attemptTimeoutMs),
               ...(limits.signal === undefined ? {} : { signal: limits.signal }),
             });
         } catch (caught) {

@@ -100,7 +100,7 @@ export class CoordinatorClient {
         try {
           channel = await this.connect(leftMs());
           const response = await channel.unary(method, request, {
-            deadlineMs: Math.min(attemptTimeoutMs, leftMs()),
+            timeoutMs: Math.min(attemptTimeoutMs, leftMs()),
             headers: this.#context.channels.headers,
             signal: this.#signal,
           });

@@ -78,18 +78,18 @@ export class LivenessMonitor {
 
 export const defaultProbeTimeoutMs = 1_500;
 
-/** Sends a health probe. True if the broker responds within `deadlineMs`, even with an error. */
+/** Sends a health probe. True if the broker responds within `timeoutMs`, even with an error. */
 export async function probeBroker(
   channel: RpcChannel,
   headers: RpcHeaders,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<boolean> {
   try {
     await channel.unary(
       metadataService.getMetadata,
       // Naming a topic that does not exist keeps the response small.
       { topics: ['-'], minRevision: revision(0), linearizable: false },
-      { deadlineMs, headers },
+      { timeoutMs, headers },
     );
     return true;
   } catch (caught) {

@@ -130,7 +130,7 @@ export class LockRouter {
     pooled.calls++;
     try {
       return await pooled.channel.unary(method, request, {
-        deadlineMs: timeoutMs,
+        timeoutMs,
         headers: channels.headers,
         ...(signal && { signal }),
       });

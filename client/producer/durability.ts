@@ -172,7 +172,7 @@ function queryLeader(
       replicas: 'acks' in wanted ? 0 : wanted.replicas,
       timeoutMs: Math.ceil(waitMs),
     },
-    { deadlineMs: waitMs + 1_000, ...(signal === undefined ? {} : { signal }) },
+    { timeoutMs: waitMs + 1_000, ...(signal === undefined ? {} : { signal }) },
   );
 }
 

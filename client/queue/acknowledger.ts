@@ -159,7 +159,7 @@ export class Acknowledger {
         address,
         deliveryService.acknowledge,
         { queue, memberId, partitions, transaction },
-        { deadlineMs: attemptTimeoutMs, signal },
+        { timeoutMs: attemptTimeoutMs, signal },
       );
       for (const [index, result] of response.partitions.entries())
         this.#onResult(parts[index]?.entries.values() ?? [], result, response.lockMs);

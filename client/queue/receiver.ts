@@ -134,7 +134,7 @@ export class Receiver {
           address,
           deliveryService.releaseWorker,
           { queue, memberId },
-          { deadlineMs: releaseTimeoutMs },
+          { timeoutMs: releaseTimeoutMs },
         );
       }),
     );
@@ -218,7 +218,7 @@ export class Receiver {
           waitMs,
           skipSuspects,
         },
-        { deadlineMs: waitMs + responseTimeoutMs, headers: channels.headers, signal },
+        { timeoutMs: waitMs + responseTimeoutMs, headers: channels.headers, signal },
       );
     } catch (caught) {
       // A hung connection never recovers, so the next request opens a new one.

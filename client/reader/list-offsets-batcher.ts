@@ -75,7 +75,7 @@ export class ListOffsetsBatcher {
     const results = endOfTick.then(async () => {
       this.#pending.delete(key);
       const request = { partitions: queries, level };
-      const limits = { deadlineMs: listOffsetsTimeoutMs };
+      const limits = { timeoutMs: listOffsetsTimeoutMs };
       return (await this.#channels.call(address, fetchService.listOffsets, request, limits))
         .partitions;
     });

@@ -328,7 +328,7 @@ async function checkNotTruncated(
   const read = { topicId: topic.topicId, topic: '', partition, offset, offsetEpoch: epoch };
   const partitions = [{ ...read, maxBytes: 1 }];
   const request = { partitions, maxWaitMs: 0, minBytes: 0, maxBytes: 1, level: 'leader' } as const;
-  const limits = { deadlineMs: listOffsetsTimeoutMs, signal };
+  const limits = { timeoutMs: listOffsetsTimeoutMs, signal };
   await callLeader(target, async (address) => {
     const response = await context.channels.call(address, fetchService.fetch, request, limits);
     const failure = response.partitions[0]?.failure;

@@ -60,13 +60,13 @@ export class ConnectedNodes {
 /** Makes one call to another controller, on a stream that is closed afterwards. */
 export async function callController<Request, Response>(
   { endpoint, clock, logger }: LinkRequestsOptions & { readonly endpoint: LinkEndpoint },
-  { to, deadlineMs }: { readonly to: PeerAddress; readonly deadlineMs: number },
+  { to, timeoutMs }: { readonly to: PeerAddress; readonly timeoutMs: number },
   method: ControlMethod<Request, Response>,
   message: Request,
 ): Promise<Response> {
   const requests = openRequests(endpoint, { to, kind: 'control' }, {}, { clock, logger });
   try {
-    return await callControl(requests, method, message, deadlineMs);
+    return await callControl(requests, method, message, timeoutMs);
   } finally {
     requests.close();
   }

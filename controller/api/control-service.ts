@@ -84,8 +84,8 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.reportDroppedRecords, (request) =>
         recordDroppedRecords(options, request),
       ),
-      controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
-        readEvents(options, request, (count) => throttle.admit(count, deadlineMs)),
+      controlHandler(controlMethods.readEvents, (request, { timeoutMs }) =>
+        readEvents(options, request, (count) => throttle.admit(count, timeoutMs)),
       ),
       controlHandler(controlMethods.readCommitted, ({ withVoters }) =>
         readCommitted(options, withVoters),

@@ -76,7 +76,7 @@ export class ReachabilityMonitor {
     const queries = quorum.status.voters
       .filter((to) => to.nodeId !== nodeId)
       .map(async (to) => {
-        const call = { to, deadlineMs: queryTimeoutMs };
+        const call = { to, timeoutMs: queryTimeoutMs };
         const { nodeIds } = await callController(
           this.#options,
           call,

@@ -247,7 +247,7 @@ export class VoterChanges {
     try {
       const response = await callController(
         this.#options,
-        { to, deadlineMs: responseTimeoutMs },
+        { to, timeoutMs: responseTimeoutMs },
         controlMethods.meet,
         request,
       );

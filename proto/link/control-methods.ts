@@ -75,12 +75,12 @@ export async function callControl<Request, Response>(
   requests: LinkRequests,
   { number, request, response }: ControlMethod<Request, Response>,
   message: Request,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Response> {
   const reply = await requests.call(
     number,
     { header: Buffer.concat(request.encode(message)) },
-    deadlineMs,
+    timeoutMs,
   );
   return response.decode(reply.header);
 }

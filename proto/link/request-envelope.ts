@@ -23,7 +23,7 @@ export interface Envelope {
   readonly kind: number;
   readonly method: number;
   readonly callId: number;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 export function encodeEnvelope(envelope: Envelope, message: Uint8Array): Buffer {
@@ -31,7 +31,7 @@ export function encodeEnvelope(envelope: Envelope, message: Uint8Array): Buffer 
   bytes.writeUInt16BE(envelope.kind << 8, 0);
   bytes.writeUInt16BE(envelope.method, 2);
   bytes.writeUInt32BE(envelope.callId, 4);
-  bytes.writeUInt32BE(envelope.deadlineMs, 8);
+  bytes.writeUInt32BE(envelope.timeoutMs, 8);
   bytes.set(message, envelopeBytes);
   return bytes;
 }
@@ -46,7 +46,7 @@ export function decodeEnvelope(header: Buffer): Envelope & { readonly message: B
     kind,
     method: header.readUInt16BE(2),
     callId: header.readUInt32BE(4),
-    deadlineMs: header.readUInt32BE(8),
+    timeoutMs: header.readUInt32BE(8),
     message: header.subarray(envelopeBytes),
   };
 }

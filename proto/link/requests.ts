@@ -44,8 +44,8 @@ export interface OutgoingLinkMessage {
 
 export interface LinkCall extends LinkMessage {
   readonly peer: PeerIdentity;
-  /** The caller's timeout, as a duration. */
-  readonly deadlineMs: number;
+  /** How long the caller waits. */
+  readonly timeoutMs: number;
 }
 
 /** Handles a call. A thrown HighwaterError reaches the caller; other errors become INTERNAL. */
@@ -67,7 +67,7 @@ export interface LinkRequests {
    * Calls without a response. Includes timed-out calls, which still count against the peer's limit.
    */
   readonly inFlightCount: number;
-  call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage>;
+  call(method: number, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage>;
   /** Queues a notice. Returns false to ask the caller to pause large sends. */
   notify(method: number, message: OutgoingLinkMessage): boolean;
   /** Closes the stream and fails pending calls with CONNECTION_LOST. */
@@ -148,7 +148,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#service = createService();
   }
 
-  call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage> {
+  call(method: number, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage> {
     if (this.#closeReason !== undefined)
       return Promise.reject(connectionLost(this.#closeReason, false));
     const sendError = checkSendable(message, this.#isBlocked, 'not-written');
@@ -159,7 +159,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     }
     this.#lastCallId = this.#lastCallId === maxUint32 ? 1 : this.#lastCallId + 1;
     const callId = this.#lastCallId;
-    const ms = Math.max(0, Math.min(Math.ceil(deadlineMs), maxUint32));
+    const ms = Math.max(0, Math.min(Math.ceil(timeoutMs), maxUint32));
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(ms, () => {
         this.#pending.delete(callId);
@@ -172,12 +172,12 @@ class Requests implements LinkRequests, LinkStreamHandlers {
       });
       this.#pending.set(callId, { timer, resolve, reject });
       this.#inFlightCount += 1;
-      this.#send({ kind: envelopeKind.call, method, callId, deadlineMs: ms }, message);
+      this.#send({ kind: envelopeKind.call, method, callId, timeoutMs: ms }, message);
     });
   }
 
   notify(method: number, message: OutgoingLinkMessage): boolean {
-    return this.#send({ kind: envelopeKind.notice, method, callId: 0, deadlineMs: 0 }, message);
+    return this.#send({ kind: envelopeKind.notice, method, callId: 0, timeoutMs: 0 }, message);
   }
 
   close(): void {
@@ -234,7 +234,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   #handleCall(envelope: Envelope, message: LinkMessage): void {
-    const { callId, method, deadlineMs } = envelope;
+    const { callId, method, timeoutMs } = envelope;
     const handler = this.#service.calls?.get(method);
     if (handler === undefined || this.#activeHandlers >= limits.maxLinkRequests) {
       this.#stream?.consumed(message.payload.length);
@@ -251,8 +251,8 @@ class Requests implements LinkRequests, LinkStreamHandlers {
       this.#stream?.consumed(message.payload.length);
       send();
     };
-    const reply: Envelope = { kind: envelopeKind.reply, method: 0, callId, deadlineMs: 0 };
-    const call: LinkCall = { ...message, peer: this.#knownPeer(), deadlineMs };
+    const reply: Envelope = { kind: envelopeKind.reply, method: 0, callId, timeoutMs: 0 };
+    const call: LinkCall = { ...message, peer: this.#knownPeer(), timeoutMs };
     // The promise turns a synchronous throw into an error response too.
     new Promise<OutgoingLinkMessage>((resolve) => resolve(handler(call))).then(
       (response) =>
@@ -274,7 +274,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   #sendError(callId: number, error: HighwaterError): void {
-    const envelope = { kind: envelopeKind.error, method: 0, callId, deadlineMs: 0 };
+    const envelope = { kind: envelopeKind.error, method: 0, callId, timeoutMs: 0 };
     this.#send(envelope, { header: encodeError(error) });
   }
 

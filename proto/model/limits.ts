@@ -53,7 +53,7 @@ export const limits = {
   /** Unsent bytes per gRPC stream at which `send` signals backpressure. */
   maxRpcStreamBufferBytes: 4 * MiB,
   /** The server caps the deadline of a unary call at this value, and uses it as the default. */
-  maxRpcUnaryDeadlineMs: 120_000,
+  maxRpcUnaryTimeoutMs: 120_000,
   /** How long a client waits for the server to accept a stream. */
   maxRpcOpenMs: 10_000,
   /** Client connections per remote address. Further connections are closed immediately. */

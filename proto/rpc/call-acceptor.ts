@@ -25,7 +25,7 @@ interface CallAcceptorOptions {
   readonly clock: Clock;
   readonly errorSink: ErrorSink;
   /** The default and maximum deadline of a unary call. */
-  readonly maxUnaryDeadlineMs?: number;
+  readonly maxUnaryTimeoutMs?: number;
 }
 
 interface OpenCallEntry {
@@ -69,7 +69,7 @@ export class CallAcceptor {
         call,
         transport,
         abort.signal,
-        this.#unaryDeadlineMs(call),
+        this.#unaryTimeoutMs(call),
       );
       const memory = this.#requestMemory.open(call.remote);
       const options = { ...shared, context, memory, clock: this.#options.clock };
@@ -81,7 +81,7 @@ export class CallAcceptor {
       call,
       transport,
       abort.signal,
-      call.deadlineMs ?? Number.POSITIVE_INFINITY,
+      call.timeoutMs ?? Number.POSITIVE_INFINITY,
     );
     const stream = new ServerStream(entry.method, transport, { ...shared, context });
     this.#open.set(stream, {
@@ -122,7 +122,7 @@ export class CallAcceptor {
     call: IncomingCall,
     transport: ServerTransport,
     signal: AbortSignal,
-    deadlineMs: number,
+    timeoutMs: number,
   ): RpcCallContext {
     const { headers, remote, listener, connectionClosed, certificateSubject } = call;
     const soon = (callback: () => void): void =>
@@ -134,14 +134,14 @@ export class CallAcceptor {
       connectionClosed,
       certificateSubject,
       signal,
-      deadlineMs,
+      timeoutMs,
       soon,
     };
   }
 
-  #unaryDeadlineMs(call: IncomingCall): number {
-    const maxMs = this.#options.maxUnaryDeadlineMs ?? limits.maxRpcUnaryDeadlineMs;
-    return Math.max(0, Math.min(maxMs, call.deadlineMs ?? maxMs));
+  #unaryTimeoutMs(call: IncomingCall): number {
+    const maxMs = this.#options.maxUnaryTimeoutMs ?? limits.maxRpcUnaryTimeoutMs;
+    return Math.max(0, Math.min(maxMs, call.timeoutMs ?? maxMs));
   }
 
   #onCallClosed(call: object, error: HighwaterError | undefined): void {

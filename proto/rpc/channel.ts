@@ -176,13 +176,13 @@ class ClientUnary<Request, Response> implements ClientTransportListener {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    const { headers, deadlineMs, signal } = options.call;
-    this.#transport = options.open({ path: method.path, headers: headers ?? {}, deadlineMs }, this);
-    this.#timer = options.clock.after(deadlineMs, () =>
+    const { headers, timeoutMs, signal } = options.call;
+    this.#transport = options.open({ path: method.path, headers: headers ?? {}, timeoutMs }, this);
+    this.#timer = options.clock.after(timeoutMs, () =>
       this.cancel(
         new HighwaterError(
           'DEADLINE_EXCEEDED',
-          `the server sent no response within ${Math.round(deadlineMs)} ms`,
+          `the server sent no response within ${Math.round(timeoutMs)} ms`,
         ),
       ),
     );
@@ -292,7 +292,7 @@ class ClientStream<Request, Response> implements RpcStream<Request>, ClientTrans
     this.#handlers = handlers;
     this.#options = options;
     this.#transport = options.open(
-      { path: method.path, headers: options.headers, deadlineMs: undefined },
+      { path: method.path, headers: options.headers, timeoutMs: undefined },
       this,
     );
     this.#outgoing = new OutgoingMessages(this.#transport, () =>

@@ -64,7 +64,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     this.#handler = handler;
     this.#transport = transport;
     this.#options = options;
-    this.#timer = options.clock.after(options.context.deadlineMs, () => this.#expire());
+    this.#timer = options.clock.after(options.context.timeoutMs, () => this.#expire());
     transport.read();
   }
 

@@ -65,7 +65,7 @@ export interface OutgoingCall {
   readonly path: string;
   readonly headers: RpcHeaders;
   /** Sent to the server. The client enforces it independently. */
-  readonly deadlineMs: number | undefined;
+  readonly timeoutMs: number | undefined;
 }
 
 export type OpenCall = (call: OutgoingCall, listener: ClientTransportListener) => ClientTransport;
@@ -78,7 +78,7 @@ export interface IncomingCall {
   readonly connectionClosed?: AbortSignal | undefined;
   readonly certificateSubject: string | undefined;
   /** The client's timeout, if it set one. */
-  readonly deadlineMs: number | undefined;
+  readonly timeoutMs: number | undefined;
 }
 
 export type AcceptCall = (

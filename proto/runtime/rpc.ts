@@ -38,8 +38,8 @@ export interface StreamMethod<Request, Response> {
 export type RpcHeaders = Readonly<Record<string, string>>;
 
 export interface CallOptions {
-  /** The timeout, relative to now. Required, so that no call can hang forever. */
-  readonly deadlineMs: number;
+  /** Required, so that no call can hang forever. */
+  readonly timeoutMs: number;
   readonly signal?: AbortSignal;
   readonly headers?: RpcHeaders;
 }
@@ -111,7 +111,7 @@ export interface RpcCallContext {
   /** Aborts when the client disconnects or cancels, or when the deadline passes. */
   readonly signal: AbortSignal;
   /** Milliseconds from the start of the call until the client's or the server's deadline. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /**
    * Like `Clock.soon`, but runs the callback within the server's per-tick time budget for clients.
    * Use it for expensive work after a wait that can end for hundreds of calls at once (rule F29).

@@ -77,7 +77,7 @@ describe('broker removal', () => {
       cluster.brokers[1] ?? '',
       'probe',
     );
-    const health = () => probe.unary(healthCheck, { service: '' }, { deadlineMs: 10_000 });
+    const health = () => probe.unary(healthCheck, { service: '' }, { timeoutMs: 10_000 });
     expect(await readiness()).toBe('ready\n');
     expect(await health()).toEqual({ status: 1 });
     expect(await hw.admin.remove(2)).toEqual({ replicasLeft: 0, kept: [] });

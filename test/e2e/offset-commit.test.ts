@@ -23,7 +23,7 @@ describe('offset commits by non-members', () => {
     }));
     const commit = { group: 'billing', member: '', generation: 0, offsets };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
-      deadlineMs: 5_000,
+      timeoutMs: 5_000,
     });
     await channel.close();
     expect(results.map(({ failure }) => failure?.code)).toEqual([undefined, 'UNKNOWN_PARTITION']);
@@ -48,7 +48,7 @@ describe('offset commits by non-members', () => {
       offsets: [{ ...target, note: '' }],
     };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
-      deadlineMs: 5_000,
+      timeoutMs: 5_000,
     });
     await channel.close();
     expect(results[0]?.failure).toMatchObject({
@@ -90,7 +90,7 @@ describe('offset commits by non-members', () => {
     for (let at = 0; at < 60; at++) {
       const commit = { group: `group-${at}`, member: '', generation: 0, offsets };
       const { results } = await channel.unary(groupService.commitOffsets, commit, {
-        deadlineMs: 5_000,
+        timeoutMs: 5_000,
       });
       expect(results.map(({ failure }) => failure)).toEqual([undefined]);
     }

@@ -17,7 +17,7 @@ import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 const topic = 'golden';
 const topicPartition = { topic, partition: 0 };
 const group = 'golden-group';
-const deadlineMs = 10_000;
+const timeoutMs = 10_000;
 
 /** Voters are nodes 1 to 3; node 4 is a broker only. */
 export async function callEveryMethod(brokers: readonly string[]): Promise<void> {
@@ -129,17 +129,17 @@ async function plainCalls(leader: string): Promise<void> {
     await channel.unary(
       fetchService.fetch,
       { partitions: [{ ...read, maxBytes: 10_000 }], ...bounds, level: 'linearizable' },
-      { deadlineMs },
+      { timeoutMs },
     );
     await channel.unary(
       metadataService.getMetadata,
       { topics: [topic], minRevision: revision(1), linearizable: true },
-      { deadlineMs },
+      { timeoutMs },
     );
     await channel.unary(
       adminService.alterBroker,
       { requestId: 'throttle', set: new Map([[leaderRateSetting, '1000000']]), reset: [] },
-      { deadlineMs },
+      { timeoutMs },
     );
   } finally {
     await channel.close();
@@ -170,7 +170,7 @@ async function plainWrite(channel: RpcChannel): Promise<void> {
       ],
       batches: [],
     },
-    { deadlineMs },
+    { timeoutMs },
   );
 }
 

@@ -21,12 +21,12 @@ const ignore = (): void => undefined;
 const scenarios: Record<string, (channel: RpcChannel, signal: AbortSignal) => void> = {
   'a cancelled Fetch'(channel, signal) {
     const request = { partitions: reads, maxWaitMs: 0, minBytes: 1, maxBytes: 0, level } as const;
-    channel.unary(fetchService.fetch, request, { deadlineMs: 60_000, signal }).catch(ignore);
+    channel.unary(fetchService.fetch, request, { timeoutMs: 60_000, signal }).catch(ignore);
   },
   'a cancelled ListOffsets'(channel, signal) {
     const at = { kind: 'latest', value: true } as const;
     const request = { partitions: reads.map((read) => ({ ...read, at })), level } as const;
-    channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000, signal }).catch(ignore);
+    channel.unary(fetchService.listOffsets, request, { timeoutMs: 60_000, signal }).catch(ignore);
   },
   'a cancelled fetch stream'(channel, signal) {
     const stream = channel.stream(fetchService.fetchStream, noopListener);

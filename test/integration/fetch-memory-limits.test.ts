@@ -18,7 +18,7 @@ describe('fetch memory limits', () => {
     const poll = (requested = partitions): Promise<string> => {
       const request = { partitions: requested, maxWaitMs: 1_000, minBytes: 0, maxBytes: 0 };
       return channel
-        .unary(fetchService.fetch, { ...request, level: 'leader' }, { deadlineMs: 5_000 })
+        .unary(fetchService.fetch, { ...request, level: 'leader' }, { timeoutMs: 5_000 })
         .then(
           () => 'answered',
           (caught: unknown) => {

@@ -7,7 +7,7 @@ it('a Fetch response stays within 4 MiB when the maximum number of partitions al
   const { channel, settle } = await serveFetch([]);
   const partitions = elsewhere(limits.maxRepeatedElements);
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader', partitions } as const;
-  const pending = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+  const pending = channel.unary(fetchService.fetch, request, { timeoutMs: 60_000 });
   await settle();
   const response = await pending;
   expect(encodedSize(response)).toBeLessThan(4 * 2 ** 20);
@@ -26,7 +26,7 @@ it('a ListOffsets response stays within 4 MiB when the maximum number of partiti
     at,
   }));
   const request = { level: 'leader', partitions } as const;
-  const pending = channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000 });
+  const pending = channel.unary(fetchService.listOffsets, request, { timeoutMs: 60_000 });
   await settle();
   const response = await pending;
   expect(Buffer.concat(ListOffsetsResponse.encode(response)).length).toBeLessThan(4 * 2 ** 20);

@@ -231,7 +231,7 @@ async function findCoordinator(cluster: ProcessCluster): Promise<number> {
   const channel = new GrpcConnector({ clock: nodeClock }).connect(cluster.node(1).grpc, 'test');
   try {
     const request = { group: 'billing' };
-    return (await channel.unary(groupService.findCoordinator, request, { deadlineMs: 5_000 }))
+    return (await channel.unary(groupService.findCoordinator, request, { timeoutMs: 5_000 }))
       .nodeId;
   } finally {
     await channel.close();

@@ -168,7 +168,7 @@ type AnyMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
 function rejectionCode(channel: RpcChannel, method: AnyMethod): Promise<string | undefined> {
   const request = method.request.decode(Buffer.alloc(0));
   if (method.kind === 'unary') {
-    return channel.unary(method, request, { deadlineMs: 10_000 }).then(
+    return channel.unary(method, request, { timeoutMs: 10_000 }).then(
       () => undefined,
       (caught: unknown) => HighwaterError.from(caught).code,
     );

@@ -12,12 +12,12 @@ describe('slow controllers flooded with admin requests', () => {
     /** Requests per broker in each burst. */
     readonly count: number;
     readonly everyMs: number;
-    readonly deadlineMs: number;
+    readonly timeoutMs: number;
   }
 
   const defaults = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
 
-  async function flooded({ through, count, everyMs, deadlineMs }: Flood) {
+  async function flooded({ through, count, everyMs, timeoutMs }: Flood) {
     const brokers = Array.from({ length: through + 1 }, () => 'broker' as const);
     const { world, cluster } = createCluster(
       ['controller', 'controller', 'controller', ...brokers],
@@ -38,7 +38,7 @@ describe('slow controllers flooded with admin requests', () => {
     const alter = (channel: (typeof channels)[number]): Promise<unknown> => {
       const set = new Map([['retention.ms', `${retentionMs++}`]]);
       const request = { requestId: '', name: 't', set, reset: [] };
-      return channel.unary(adminService.alterTopic, request, { deadlineMs });
+      return channel.unary(adminService.alterTopic, request, { timeoutMs });
     };
     const withoutLease = new Set<number>();
     for (let ms = 0; ms < 2 * defaults.sessionMs; ms += 10) {
@@ -56,14 +56,14 @@ describe('slow controllers flooded with admin requests', () => {
   }
 
   it('keep renewing leases when the requests have short deadlines', async () => {
-    const flood = { through: 1, count: 100, everyMs: 10, deadlineMs: 10 };
+    const flood = { through: 1, count: 100, everyMs: 10, timeoutMs: 10 };
     const { withoutLease, failures } = await flooded(flood);
     expect(withoutLease).toEqual([]);
     expect(failures).toContain('OVERLOADED');
   });
 
   it('keep renewing leases when the requests come through many brokers', async () => {
-    const flood = { through: 8, count: 700, everyMs: 1_000, deadlineMs: 10_000 };
+    const flood = { through: 8, count: 700, everyMs: 1_000, timeoutMs: 10_000 };
     const { withoutLease, failures } = await flooded(flood);
     expect(withoutLease).toEqual([]);
     expect(failures).toContain('OVERLOADED');
@@ -88,7 +88,7 @@ describe('a controller link saturated by large admin requests', () => {
     const failures = new Set<string>();
     const alter = (): Promise<unknown> =>
       channel
-        .unary(adminService.alterTopic, request, { deadlineMs: 10_000 })
+        .unary(adminService.alterTopic, request, { timeoutMs: 10_000 })
         .catch(({ code }: HighwaterError) => failures.add(code));
     const withoutLease = new Set<number>();
     for (let sent = 0; sent < 40; sent++) void alter();

@@ -12,7 +12,7 @@ import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import type { RegisterOperation } from './linearizability.ts';
 
 const setting = 'retention.ms';
-const deadlineMs = 20_000;
+const timeoutMs = 20_000;
 /** Pause between operations, so that fast responses do not flood the history. */
 const pauseMs = 5;
 /** Size of each client's range of values. */
@@ -73,7 +73,7 @@ export class RegisterClients {
       reset: [],
     };
     try {
-      await channel.unary(adminService.alterTopic, request, { deadlineMs });
+      await channel.unary(adminService.alterTopic, request, { timeoutMs });
       this.operations.push({ ...operation, completedAt: performance.now() });
     } catch (caught) {
       if (!HighwaterError.from(caught).mayHaveBeenApplied) return;
@@ -85,7 +85,7 @@ export class RegisterClients {
     const invokedAt = performance.now();
     const request = { topics: [register], minRevision: revision(0), linearizable: true };
     try {
-      const { topics } = await channel.unary(metadataService.getMetadata, request, { deadlineMs });
+      const { topics } = await channel.unary(metadataService.getMetadata, request, { timeoutMs });
       const value = topics[0]?.config.get(setting);
       const completedAt = performance.now();
       this.operations.push({ register, kind: 'read', value, invokedAt, completedAt });

@@ -81,14 +81,14 @@ export class MethodRouter {
 
   /** Throws if the client meant to reach another cluster or node at this address. */
   #accept(call: RpcCallContext): IncomingRequest {
-    const { headers, remote, connectionClosed, deadlineMs, signal, soon } = call;
+    const { headers, remote, connectionClosed, timeoutMs, signal, soon } = call;
     checkCallTarget(headers, this.#identity.clusterId, this.#identity.nodeId);
     return {
       credentials: call,
       connection: remote,
       listener: call.listener,
       connectionClosed,
-      timeoutMs: deadlineMs,
+      timeoutMs,
       signal,
       soon,
     };

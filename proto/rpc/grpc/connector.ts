@@ -179,8 +179,8 @@ class GrpcClientTransport implements ClientTransport {
 
   constructor(channel: ChannelInterface, call: OutgoingCall, listener: ClientTransportListener) {
     const metadata = headersToMetadata(call.headers);
-    const { deadlineMs = Number.POSITIVE_INFINITY } = call;
-    const deadline = deadlineMs > maxTimeoutMs ? Number.POSITIVE_INFINITY : Date.now() + deadlineMs;
+    const { timeoutMs = Number.POSITIVE_INFINITY } = call;
+    const deadline = timeoutMs > maxTimeoutMs ? Number.POSITIVE_INFINITY : Date.now() + timeoutMs;
     this.#call = channel.createCall(call.path, deadline, null, null, null);
     this.#call.start(metadata, {
       onReceiveMetadata: () => listener.onOpen(),

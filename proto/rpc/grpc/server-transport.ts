@@ -289,7 +289,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   #toIncomingCall(metadata: Metadata): IncomingCall {
     const deadline = this.#call.getDeadline();
-    const deadlineAtMs = typeof deadline === 'number' ? deadline : deadline.getTime();
+    const deadlineMs = typeof deadline === 'number' ? deadline : deadline.getTime();
     return {
       path: this.#options.path,
       headers: metadataToHeaders(metadata),
@@ -297,10 +297,8 @@ export class GrpcServerTransport implements ServerTransport {
       listener: this.#options.listener,
       connectionClosed: this.#options.admission.connectionClosed(this.#options.http2Stream),
       certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),
-      deadlineMs:
-        deadlineAtMs === Number.POSITIVE_INFINITY
-          ? undefined
-          : Math.max(0, deadlineAtMs - Date.now()),
+      timeoutMs:
+        deadlineMs === Number.POSITIVE_INFINITY ? undefined : Math.max(0, deadlineMs - Date.now()),
     };
   }
 }

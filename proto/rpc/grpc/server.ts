@@ -67,7 +67,7 @@ export interface GrpcServerLimits {
   readonly maxStreamsPerConnection?: number;
   readonly maxReceiveBytes?: number;
   readonly maxUnreadResponseBytes?: number;
-  readonly maxUnaryDeadlineMs?: number;
+  readonly maxUnaryTimeoutMs?: number;
   readonly handshakeMs?: number;
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
@@ -110,7 +110,7 @@ export class GrpcServer implements RpcServer {
       handlers: this.#handlers,
       clock,
       errorSink: { logger: this.#logger, onInvariantViolation },
-      maxUnaryDeadlineMs: this.#overrides.maxUnaryDeadlineMs ?? limits.maxRpcUnaryDeadlineMs,
+      maxUnaryTimeoutMs: this.#overrides.maxUnaryTimeoutMs ?? limits.maxRpcUnaryTimeoutMs,
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new SessionTracker(options.clock);

@@ -8,7 +8,7 @@ import { startLeader } from '../replication/support/leader-fixture.ts';
 import { apiFixture, FakeMetadata, serveGroups, singlePartition } from './api-fixture.ts';
 
 describe('concurrent describe requests', () => {
-  const limit = { deadlineMs: 1_000 };
+  const limit = { timeoutMs: 1_000 };
 
   async function stalledGroup() {
     const { stalled, wait } = stall();

@@ -37,7 +37,7 @@ describe('internal topics', () => {
     const call = channel.unary(
       adminService.deleteRecords,
       { ...target, beforeOffset: offset(10) },
-      { deadlineMs: 1_000 },
+      { timeoutMs: 1_000 },
     );
     await expect(rpc.time.complete(call, 1_000)).rejects.toMatchObject({ code: 'INVALID_TOPIC' });
   });
@@ -52,7 +52,7 @@ describe('internal topics', () => {
     const call = channel.unary(
       produceService.produce,
       { requestId: 1, acks: 'all', timeoutMs: 0, partitions, batches: [] },
-      { deadlineMs: 1_000 },
+      { timeoutMs: 1_000 },
     );
     const [result] = (await rpc.settled(call)).partitions;
     expect(result?.outcome).toMatchObject({ kind: 'failure', value: { code: 'INVALID_TOPIC' } });

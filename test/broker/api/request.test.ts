@@ -16,7 +16,7 @@ import { topicsWithData } from './fetch/fetch-fixture.ts';
 
 const callers = 20;
 const pollOptions = { timeout: 20_000 };
-const deadline = { deadlineMs: 100_000 };
+const deadline = { timeoutMs: 100_000 };
 const ignoreAll = { onMessage() {}, onClose() {} };
 
 async function connectClients(rpc: GrpcFixture): Promise<RpcChannel[]> {
@@ -172,11 +172,11 @@ describe('request cancellation', () => {
     ): Promise<number> => {
       const channel = await rpc.start();
       const nothing = { partitions: [], level: 'any' } as const;
-      await rpc.settled(channel.unary(fetchService.listOffsets, nothing, { deadlineMs: 100 }));
+      await rpc.settled(channel.unary(fetchService.listOffsets, nothing, { timeoutMs: 100 }));
       await rpc.time.advance(100);
       const baseline = rpc.time.pendingCount;
       const stop = new AbortController();
-      const options = { deadlineMs: 60_000, signal: stop.signal };
+      const options = { timeoutMs: 60_000, signal: stop.signal };
       const reply = rejection(channel.unary(method, request, options));
       await rpc.time.advance(100);
       expect(rpc.time.pendingCount).toBeGreaterThan(baseline);

@@ -236,7 +236,7 @@ describe('a node whose directory belongs to another cluster', () => {
     await expect.poll(() => both.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
     await expect.poll(() => readyz(both)).toMatch(reason);
     const probe = new GrpcConnector({ clock: nodeClock }).connect(both.addresses.grpc, 'probe');
-    const health = await probe.unary(healthCheck, { service: '' }, { deadlineMs: 10_000 });
+    const health = await probe.unary(healthCheck, { service: '' }, { timeoutMs: 10_000 });
     await probe.close();
     expect(health).toEqual({ status: 2 });
     const controller = await one.restart({ quorum, roles: 'controller' });

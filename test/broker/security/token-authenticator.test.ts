@@ -12,7 +12,7 @@ function call(credentials: {
     remote: '127.0.0.1:1',
     certificateSubject,
     signal: new AbortController().signal,
-    deadlineMs: 1_000,
+    timeoutMs: 1_000,
     soon: (callback) => callback(),
   };
 }

@@ -45,7 +45,7 @@ describe('GroupAdmin.list', () => {
     const page = async (after: string, maxGroups: number) => {
       const request = { after, maxGroups };
       const response = await channel.unary(groupService.listGroups, request, {
-        deadlineMs: 10_000,
+        timeoutMs: 10_000,
       });
       return [response.groups.map(({ group }) => group).join(''), response.hasMore];
     };

@@ -148,7 +148,7 @@ async function call(
   const raw = { path, request: rawCodec, response: rawCodec };
   if (kind === 'unary') {
     const pending = channel.unary({ kind, ...raw }, Buffer.concat(messages), {
-      deadlineMs: waitMs,
+      timeoutMs: waitMs,
     });
     return [await pending.catch((caught: unknown) => HighwaterError.from(caught))];
   }

@@ -65,7 +65,7 @@ export async function calls(target: TargetNode, random: FuzzRandom): Promise<voi
       Buffer.of(0x08, oneOf(random, [senderId, target.nodeId])),
     ]);
     const { number: method } = controlMethods[name];
-    const envelope = { kind: envelopeKind.call, method, callId, deadlineMs: 1_000 };
+    const envelope = { kind: envelopeKind.call, method, callId, timeoutMs: 1_000 };
     return encodeFrameHead(frameType.data, 1, encodeEnvelope(envelope, message), 0);
   });
   await sendRaw(target.peerPort, [
@@ -86,7 +86,7 @@ function dataFrame(stream: number, random: FuzzRandom): Buffer {
     kind: oneOf(random, kinds),
     method: random.below(40),
     callId: random.below(100),
-    deadlineMs: random.below(10_000),
+    timeoutMs: random.below(10_000),
   };
   const header = random.below(2) === 0 ? encodeEnvelope(envelope, message) : message;
   const payload = random.below(3) === 0 ? randomBytes(random, 500) : Buffer.alloc(0);

@@ -137,7 +137,7 @@ function splitRandomly(bytes: Buffer, seed: number): Buffer[] {
 export const requestEnvelopeTarget: FuzzTarget = {
   name: 'request-envelope',
   async seeds() {
-    const head = { method: 12, callId: 7, deadlineMs: 5_000 };
+    const head = { method: 12, callId: 7, timeoutMs: 5_000 };
     const facts = { leader: 3, text: 'a "quoted" one' };
     const error = new HighwaterError('NOT_LEADER', 'ask node 3', { facts });
     return [

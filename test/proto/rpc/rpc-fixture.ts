@@ -26,7 +26,7 @@ export interface RpcFixture {
 }
 
 /** A generous deadline for tests that are not about deadlines. */
-export const deadlineMs = 5_000;
+export const timeoutMs = 5_000;
 
 export const text = (value: string) => Buffer.from(value);
 

@@ -3,7 +3,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 import { chat, echo, unknownMethod } from './raw-methods.ts';
-import { deadlineMs, failure, openChat, type RpcFixture, rejection, text } from './rpc-fixture.ts';
+import { failure, openChat, type RpcFixture, rejection, text, timeoutMs } from './rpc-fixture.ts';
 import { deferred, StreamProbe } from './stream-probe.ts';
 
 /** The conformance suite that every implementation of the RPC port must pass. */
@@ -26,7 +26,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       const channel = await fixture.start();
       const headers = { 'x-who': 'me' };
       const response = await fixture.settled(
-        channel.unary(echo, text('hello'), { deadlineMs, headers }),
+        channel.unary(echo, text('hello'), { timeoutMs, headers }),
       );
       expect(response.toString()).toBe('hello/me');
     });
@@ -35,7 +35,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
-      const response = await fixture.settled(channel.unary(echo, text(''), { deadlineMs }));
+      const response = await fixture.settled(channel.unary(echo, text(''), { timeoutMs }));
       expect(response.length).toBe(0);
     });
 
@@ -48,7 +48,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         });
       });
       const channel = await fixture.start();
-      const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs }));
       expect(error).toMatchObject({
         code: 'NOT_LEADER',
         message: 'ask 3',
@@ -64,7 +64,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       });
       const channel = await fixture.start();
       for (const name of ['🌊'.repeat(1000), `a${'🌊'.repeat(1000)}`]) {
-        const error = await failure(fixture, channel.unary(echo, text(name), { deadlineMs }));
+        const error = await failure(fixture, channel.unary(echo, text(name), { timeoutMs }));
         expect(error.code).toBe('UNKNOWN_TOPIC');
         expect(error.message).toMatch(/^no topic a?🌊+/u);
       }
@@ -76,7 +76,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         throw new TypeError('/secret/path is undefined');
       });
       const channel = await fixture.start();
-      const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs }));
       expect(error).toMatchObject({ code: 'INTERNAL', message: 'internal error' });
     });
 
@@ -84,10 +84,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
-      const error = await failure(
-        fixture,
-        channel.unary(echo, Buffer.from([0xff]), { deadlineMs }),
-      );
+      const error = await failure(fixture, channel.unary(echo, Buffer.from([0xff]), { timeoutMs }));
       expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
     });
 
@@ -102,7 +99,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async () => response());
       const channel = await fixture.start();
-      const error = await failure(fixture, channel.unary(echo, text('do it'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, text('do it'), { timeoutMs }));
       expect(error).toMatchObject({ code, outcome: 'maybe-written' });
     });
 
@@ -110,7 +107,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
-      const error = await failure(fixture, channel.unary(unknownMethod, text('x'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(unknownMethod, text('x'), { timeoutMs }));
       expect(error).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'not-written' });
     });
 
@@ -122,7 +119,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         return new Promise(() => {});
       });
       const channel = await fixture.start();
-      const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs: 50 }));
+      const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs: 50 }));
       expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'maybe-written' });
       await fixture.settled(aborted.promise);
     });
@@ -131,7 +128,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
-      const call = channel.unary(echo, text('x'), { deadlineMs: Number.MAX_SAFE_INTEGER });
+      const call = channel.unary(echo, text('x'), { timeoutMs: Number.MAX_SAFE_INTEGER });
       expect((await fixture.settled(call)).toString()).toBe('x');
     });
 
@@ -145,7 +142,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       const channel = await fixture.start();
       const controller = new AbortController();
       const call = rejection(
-        channel.unary(echo, text('x'), { deadlineMs, signal: controller.signal }),
+        channel.unary(echo, text('x'), { timeoutMs, signal: controller.signal }),
       );
       const context = await fixture.settled(started.promise);
       const aborted = new Promise((resolve) => {
@@ -158,7 +155,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         outcome: 'maybe-written',
       });
       await fixture.settled(aborted);
-      const late = channel.unary(echo, text('x'), { deadlineMs, signal: controller.signal });
+      const late = channel.unary(echo, text('x'), { timeoutMs, signal: controller.signal });
       expect(await failure(fixture, late)).toMatchObject({
         code: 'CANCELLED',
         cause: 'the reason',
@@ -168,7 +165,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
     it('report not-written when nothing is listening', async () => {
       fixture = createFixture();
       const channel = fixture.unreachableChannel();
-      const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs }));
       expect(error).toMatchObject({ code: 'CONNECTION_LOST', outcome: 'not-written' });
       await fixture.settled(channel.close());
     });
@@ -181,7 +178,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         return new Promise(() => {});
       });
       const channel = await fixture.start();
-      const call = rejection(channel.unary(echo, text(''), { deadlineMs }));
+      const call = rejection(channel.unary(echo, text(''), { timeoutMs }));
       await fixture.settled(started.promise);
       fixture.breakConnections();
       expect(await fixture.settled(call)).toMatchObject({
@@ -195,7 +192,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
       const huge = Buffer.alloc(limits.maxRpcMessageBytes + 1);
-      const error = await failure(fixture, channel.unary(echo, huge, { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, huge, { timeoutMs }));
       expect(error).toMatchObject({ code: 'MESSAGE_TOO_LARGE', outcome: 'not-written' });
     });
 
@@ -203,11 +200,11 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async (request) => request);
       const channel = await fixture.start();
-      await fixture.settled(channel.unary(echo, text('a'), { deadlineMs }));
+      await fixture.settled(channel.unary(echo, text('a'), { timeoutMs }));
       fixture.breakConnections();
       for (;;) {
         const response = await fixture.settled(
-          channel.unary(echo, text('b'), { deadlineMs }).catch((error: unknown) => error),
+          channel.unary(echo, text('b'), { timeoutMs }).catch((error: unknown) => error),
         );
         if (Buffer.isBuffer(response)) break;
         expect(response).toMatchObject({ code: 'CONNECTION_LOST' });
@@ -462,7 +459,7 @@ function describeClosing(name: string, createFixture: () => RpcFixture): void {
       expect(client.closeCount).toBe(1);
       expect(await client.closed).toMatchObject({ code: 'CLOSED', outcome: 'maybe-written' });
       expect(await fixture.settled(probe.closed)).toMatchObject({ code: 'CANCELLED' });
-      const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs }));
+      const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs }));
       expect(error).toMatchObject({ code: 'CLOSED', outcome: 'not-written' });
       const late = new StreamProbe();
       channel.stream(chat, late).send(text('x'));
@@ -493,10 +490,10 @@ function describeClosing(name: string, createFixture: () => RpcFixture): void {
         return request;
       });
       const channel = await fixture.start();
-      const call = channel.unary(echo, text('kept'), { deadlineMs });
+      const call = channel.unary(echo, text('kept'), { timeoutMs });
       await fixture.settled(started.promise);
       const stopped = fixture.server.stop(2_000);
-      const late = rejection(channel.unary(echo, text('late'), { deadlineMs }));
+      const late = rejection(channel.unary(echo, text('late'), { timeoutMs }));
       release.resolve();
       expect((await fixture.settled(call)).toString()).toBe('kept');
       const error = await fixture.settled(late);

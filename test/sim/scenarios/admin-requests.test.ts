@@ -25,7 +25,7 @@ describe('requests cancelled while no controller is reachable', () => {
       count = 1,
     ): Promise<void> => {
       const abort = new AbortController();
-      const options = { deadlineMs: 100_000, signal: abort.signal };
+      const options = { timeoutMs: 100_000, signal: abort.signal };
       const calls = Array.from({ length: count }, () => channel.unary(method, request, options));
       const ended = Promise.allSettled(calls);
       await time.advance(200);
@@ -76,7 +76,7 @@ describe('requests cancelled while no controller is reachable', () => {
       return channel.unary(
         groupService.commitOffsets,
         { ...commit, offsets },
-        { deadlineMs: 9_000, signal },
+        { timeoutMs: 9_000, signal },
       );
     };
     network.cut(nodeId(2), nodeId(1));
@@ -114,7 +114,7 @@ describe('admin requests queued at a stalled controller', () => {
       const { time } = world;
       const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
       const send = (request: typeof plain): Promise<string> =>
-        channel.unary(adminService.createTopic, request, { deadlineMs: 30_000 }).then(
+        channel.unary(adminService.createTopic, request, { timeoutMs: 30_000 }).then(
           () => 'done',
           ({ code }: HighwaterError) => code,
         );
@@ -210,7 +210,7 @@ describe('an invalid request whose error message exceeds the inter-node message 
     const request = { requestId: '', name: 't', set: new Map([[name, '1']]), reset: [name] };
     const { connector } = cluster.clientRuntime('own');
     const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
-    const response = channel.unary(adminService.alterTopic, request, { deadlineMs: 10_000 });
+    const response = channel.unary(adminService.alterTopic, request, { timeoutMs: 10_000 });
     await expect(time.complete(response, 30_000)).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
     await time.complete(client.admin.deleteTopic('t'), 30_000);
   });

@@ -102,7 +102,7 @@ describe('committed reads', () => {
       level: 'leader',
     } as const;
     const { partitions } = await run(
-      channel.unary(fetchService.fetchRecords, request, { deadlineMs: 5_000 }),
+      channel.unary(fetchService.fetchRecords, request, { timeoutMs: 5_000 }),
     );
     expect(partitions.map(({ records }) => records.map((record) => record.offset))).toEqual([
       [2],

@@ -66,7 +66,7 @@ describe('a member that half-closes its stream right after leaving', () => {
     const { connector } = cluster.clientRuntime('w');
     const any = connector.connect(cluster.addresses[0] ?? '', 'control');
     const { nodeId, host, port } = await run(
-      any.unary(groupService.findCoordinator, { group: 'g' }, { deadlineMs: 30_000 }),
+      any.unary(groupService.findCoordinator, { group: 'g' }, { timeoutMs: 30_000 }),
     );
     const closedWith: unknown[] = [];
     const stream = connector.connect(`${host}:${port}`, 'control').stream(groupService.join, {
@@ -98,7 +98,7 @@ describe('a group offset that was reset without a leader epoch', () => {
     await run(client.groups.reset('g', { topic: 't', to: { offset: 2n } }));
     const { connector } = cluster.clientRuntime('w');
     const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
-    const options = { deadlineMs: 30_000 };
+    const options = { timeoutMs: 30_000 };
 
     const offsetsRequest = { group: 'g', partitions: [], generation: 0 };
     const { offsets } = await run(

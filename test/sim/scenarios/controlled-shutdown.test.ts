@@ -60,7 +60,7 @@ describe('clients of a broker that is shutting down', () => {
     const { time, cluster, broker, brokers } = await setUp();
     const channel = cluster.clientRuntime('w').connector.connect(brokers.join(), 'control');
     const request = { topics: [], minRevision: revision(1_000), linearizable: false };
-    const waiting = channel.unary(metadataService.getMetadata, request, { deadlineMs: 10_000 });
+    const waiting = channel.unary(metadataService.getMetadata, request, { timeoutMs: 10_000 });
     const rejected = expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
     await time.advance(20);
     broker.restart();

@@ -47,7 +47,7 @@ describe('an offset commit while the groups topic has lost its followers', () =>
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
     await run(client.admin.createTopic({ name: 't', partitions: 1 }));
     await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
-    const [connector, options] = [cluster.clientRuntime('w').connector, { deadlineMs: 30_000 }];
+    const [connector, options] = [cluster.clientRuntime('w').connector, { timeoutMs: 30_000 }];
     const any = connector.connect(cluster.addresses[0] ?? '', 'control');
     const found = await run(any.unary(groupService.findCoordinator, { group: 'g' }, options));
     const channel = connector.connect(`${found.host}:${found.port}`, 'control');
@@ -106,7 +106,7 @@ describe('a group request that arrives after its own retry', () => {
             return channel.unary(method, request, options);
           isHeld = true;
           cluster.rpc.hold('proxy', 'host-2');
-          proxy.unary(method, request, { deadlineMs: options.deadlineMs }).catch(() => undefined);
+          proxy.unary(method, request, { timeoutMs: options.timeoutMs }).catch(() => undefined);
           return Promise.reject(
             new HighwaterError('CONNECTION_LOST', 'reset', { outcome: 'maybe-written' }),
           );
@@ -115,7 +115,7 @@ describe('a group request that arrives after its own retry', () => {
     };
     const brokers = cluster.addresses;
     const operator = await run(openClient({ ...runtime, connector: { connect } }, { brokers }));
-    await run(proxy.unary(groupService.findCoordinator, { group: 'g' }, { deadlineMs: 9_000 }));
+    await run(proxy.unary(groupService.findCoordinator, { group: 'g' }, { timeoutMs: 9_000 }));
     /** Delivers the held request and returns the group's final offsets. */
     const deliver = async () => {
       cluster.rpc.release('proxy', 'host-2');
@@ -191,11 +191,7 @@ describe('a deposed coordinator that only clients can reach', () => {
   it('rejects a group deletion with a retriable error instead of trusting its stale member list', async () => {
     const { cluster, run, deposed } = await withDeposed();
     const channel = cluster.clientRuntime('w').connector.connect(`host-${deposed}:9092`, 'control');
-    const response = channel.unary(
-      groupService.deleteGroup,
-      { group: 'g' },
-      { deadlineMs: 20_000 },
-    );
+    const response = channel.unary(groupService.deleteGroup, { group: 'g' }, { timeoutMs: 20_000 });
     expect(await run(rejection(response))).toMatchObject({ retriable: true });
   });
 });

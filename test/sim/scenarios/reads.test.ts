@@ -30,7 +30,7 @@ describe('a long-poll fetch from a replica that becomes unavailable', () => {
     const response = channel.unary(
       fetchService.fetch,
       { ...request, partitions },
-      { deadlineMs: 90_000 },
+      { timeoutMs: 90_000 },
     );
     await time.advance(20);
     const failure = async () => (await time.complete(response, 5_000)).partitions[0]?.failure;
@@ -63,7 +63,7 @@ describe('a long-poll fetch from a replica that becomes unavailable', () => {
 
 describe('a follower that receives a leader-only request', () => {
   const target = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
-  const options = { deadlineMs: 5_000 };
+  const options = { timeoutMs: 5_000 };
 
   async function atFollower() {
     const { world, cluster, client } = await startCluster(

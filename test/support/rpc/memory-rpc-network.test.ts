@@ -44,9 +44,9 @@ describe('MemoryRpcNetwork faults', () => {
       return request;
     });
     const channel = await fixture.start();
-    await fixture.settled(channel.unary(echo, text('warm'), { deadlineMs: 100 }));
+    await fixture.settled(channel.unary(echo, text('warm'), { timeoutMs: 100 }));
     fixture.network.hold('s', 'c');
-    const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs: 100 }));
+    const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs: 100 }));
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'maybe-written' });
     expect(applied).toBe(2);
   });
@@ -55,7 +55,7 @@ describe('MemoryRpcNetwork faults', () => {
     fixture.server.unary(echo, async (request) => request);
     const channel = await fixture.start();
     fixture.network.hold('c', 's');
-    const error = await failure(fixture, channel.unary(echo, text('x'), { deadlineMs: 100 }));
+    const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs: 100 }));
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'not-written' });
   });
 
@@ -100,9 +100,9 @@ describe('MemoryRpcNetwork faults', () => {
       fresh.server.unary(echo, async (request) => request);
       const channel = await fresh.start();
       for (const word of ['a', 'b']) {
-        await fresh.settled(channel.unary(echo, text(word), { deadlineMs: 100 }));
+        await fresh.settled(channel.unary(echo, text(word), { timeoutMs: 100 }));
       }
-      const late = rejection(channel.unary(echo, text('c'), { deadlineMs: 100 }));
+      const late = rejection(channel.unary(echo, text('c'), { timeoutMs: 100 }));
       fresh.network.disconnect('c', 's');
       const error = await fresh.settled(late);
       return [fresh.time.now(), fresh.time.executedCount, error.code, error.outcome];

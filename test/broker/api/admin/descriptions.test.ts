@@ -33,7 +33,7 @@ describe('topic and cluster descriptions', () => {
       const call = channel.unary(
         adminService.describeTopic,
         { name: 'orders' },
-        { deadlineMs: 1_000 },
+        { timeoutMs: 1_000 },
       );
       const { settings } = await rpc.time.complete(call, 1_000);
       expect(settings).toContainEqual(
@@ -64,7 +64,7 @@ describe('topic and cluster descriptions', () => {
     const channel = await rpc.start();
     const describeOrders = () =>
       rpc.time.complete(
-        channel.unary(adminService.describeTopic, { name: 'orders' }, { deadlineMs: 1_000 }),
+        channel.unary(adminService.describeTopic, { name: 'orders' }, { timeoutMs: 1_000 }),
         1_000,
       );
     await expect(describeOrders()).rejects.toMatchObject({
@@ -120,7 +120,7 @@ describe('topic and cluster descriptions', () => {
     const call = channel.unary(
       adminService.describeTopic,
       { name: 'orders' },
-      { deadlineMs: 1_000 },
+      { timeoutMs: 1_000 },
     );
     const { partitions } = await rpc.time.complete(call, 1_000);
     return partitions[0]?.waitingFor;

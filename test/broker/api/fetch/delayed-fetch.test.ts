@@ -66,7 +66,7 @@ async function checkRandomFetch(random: SeededRandom, logs: Log[], node: Node): 
       return { taken, next, isOver: next >= end || sum(taken) >= (bound || Infinity) };
     });
   const responses: FetchResponse[] = [];
-  const call = node.channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+  const call = node.channel.unary(fetchService.fetch, request, { timeoutMs: 60_000 });
   void call.then((value) => responses.push(value));
   const hasResponded = async (): Promise<boolean> => {
     for (let round = 0; round < 8 && responses.length === 0; round++) await node.settle(1);
@@ -165,7 +165,7 @@ describe('DelayedFetch when one batch can fill a whole response', () => {
     const leaders = await Promise.all([createLeader(), createLeader(), createLeader()]);
     const { channel, settle } = await serveFetch(leaders, limits.maxBatchBytes);
     const request = { ...defaults, partitions: reads.slice(0, 3) };
-    const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+    const response = channel.unary(fetchService.fetch, request, { timeoutMs: 60_000 });
     for (let round = 0; round < 5; round++) await settle();
     expect(topicsWithData(await response)).toEqual([0, 1, 2].map(topicIdAt));
   });
@@ -180,7 +180,7 @@ describe('DelayedFetch when one batch can fill a whole response', () => {
       .slice(0, 3)
       .map((entry, at) => ({ ...entry, offset: offset(at === 1 ? 1 : 0), maxBytes: 1 }));
     const request = { ...defaults, partitions };
-    const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+    const response = channel.unary(fetchService.fetch, request, { timeoutMs: 60_000 });
     for (let round = 0; round < 5; round++) await settle();
     expect(stuck.hitCount).toBe(0);
     expect(topicsWithData(await response)).toEqual([topicIdAt(0)]);
@@ -193,7 +193,7 @@ describe('DelayedFetch when one batch can fill a whole response', () => {
     const { channel, settle } = await serveFetch([large, busy], [limits.maxBatchBytes]);
     const partitions = reads.slice(0, 2).map((entry, at) => ({ ...entry, offset: offset(1 - at) }));
     const request = { ...defaults, partitions };
-    const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+    const response = channel.unary(fetchService.fetch, request, { timeoutMs: 60_000 });
     for (let round = 0; round < 5; round++) await settle();
     expect(topicsWithData(await response)).toEqual([topicIdAt(0)]);
   });

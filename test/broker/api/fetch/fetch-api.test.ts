@@ -62,7 +62,7 @@ describe('fetch size limits', () => {
         ...{ maxWaitMs: 0, minBytes: 1e6, maxBytes: 3 * maxReadBytes },
         ...{ level: 'leader', partitions: reads },
       },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     expect(await startedReads()).toBe(3);
     await releaseDisks();
@@ -78,7 +78,7 @@ describe('fetch size limits', () => {
         ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 10, level: 'leader' },
         partitions: reads.slice(0, 2),
       },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     await releaseDisks();
     const { partitions } = await response;
@@ -98,7 +98,7 @@ describe('fetch size limits', () => {
         ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' },
         partitions: reads.slice(0, 2),
       },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     for (let round = 0; round < 3; round++) await settle();
     expect(topicsWithData(await response)).toEqual([topicIdAt(0), topicIdAt(1)]);
@@ -112,7 +112,7 @@ describe('fetch size limits', () => {
         ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 10, level: 'leader' },
         partitions: [0, 5, 0].map((at) => ({ ...read, topicId: topicIdAt(at) })),
       },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     await settle();
     const { partitions } = await response;
@@ -141,7 +141,7 @@ describe('fetch size limits', () => {
           ...{ maxWaitMs: 60_000, minBytes: 4e6, maxBytes: 4 * 2 ** 20, level: 'leader' },
           partitions: reads.slice(0, 5).map((entry) => ({ ...entry, offset: offset(1) })),
         },
-        { deadlineMs: 60_000 },
+        { timeoutMs: 60_000 },
       );
       await settle();
       const bytes = encodedSize(await response);
@@ -234,7 +234,7 @@ describe('fetch size limits', () => {
           .slice(0, 3)
           .map((entry) => ({ ...entry, offset: offset(1), maxBytes: 2_500 })),
       },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     await settle();
     expect((await response).partitions.map(({ nextOffset }) => nextOffset)).toEqual([3, 3, 3]);
@@ -256,7 +256,7 @@ describe('fetch size limits', () => {
       const response = channel.unary(
         fetchService.fetch,
         { maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 22, level: 'leader', partitions },
-        { deadlineMs: 60_000 },
+        { timeoutMs: 60_000 },
       );
       await settle();
       expect((await response).partitions).toMatchObject([{ nextOffset: next }]);

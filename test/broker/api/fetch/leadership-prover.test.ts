@@ -228,7 +228,7 @@ describe('linearizable reads', () => {
     async fetch({ rpc, channel }, level) {
       const bounds = { maxWaitMs: 0, minBytes: 1, maxBytes: 0 };
       const request = { partitions: [read], ...bounds, level };
-      const reply = channel.unary(fetchService.fetch, request, { deadlineMs: 1_000 });
+      const reply = channel.unary(fetchService.fetch, request, { timeoutMs: 1_000 });
       return (await rpc.settled(reply)).partitions[0]?.failure;
     },
     async 'fetch stream'({ rpc, channel }, level) {
@@ -243,7 +243,7 @@ describe('linearizable reads', () => {
     async 'offset lookup'({ rpc, channel }, level) {
       const query = { ...target, at: { kind: 'latest', value: true } as const };
       const request = { partitions: [query], level };
-      const reply = channel.unary(fetchService.listOffsets, request, { deadlineMs: 1_000 });
+      const reply = channel.unary(fetchService.listOffsets, request, { timeoutMs: 1_000 });
       return (await rpc.settled(reply)).partitions[0]?.failure;
     },
   };

@@ -22,11 +22,11 @@ async function serveOffsets(driver: PartitionDriver) {
   const channel = await rpc.start();
   const at = { kind: 'timestamp', value: 1 } as const;
   const query = { topicId: topic, topic: '', partition: partitionNumber(0), at };
-  const send = (count: number, deadlineMs: number) =>
+  const send = (count: number, timeoutMs: number) =>
     channel.unary(
       fetchService.listOffsets,
       { partitions: Array.from({ length: count }, () => query), level: 'leader' },
-      { deadlineMs },
+      { timeoutMs },
     );
   return { rpc, send };
 }

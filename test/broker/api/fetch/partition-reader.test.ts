@@ -34,7 +34,7 @@ async function servePartition() {
       level,
       partitions: [{ ...target, ...overrides }],
     };
-    const reply = channel.unary(fetchService.fetch, request, { deadlineMs: 1_000 });
+    const reply = channel.unary(fetchService.fetch, request, { timeoutMs: 1_000 });
     await settle(200);
     return (await reply).partitions[0];
   };
@@ -82,7 +82,7 @@ describe('PartitionReader', () => {
       const listed = channel.unary(
         fetchService.listOffsets,
         { level, partitions: [{ ...target, at: undefined }] },
-        { deadlineMs: 1_000 },
+        { timeoutMs: 1_000 },
       );
       await settle();
       return [await fetch({}, level), ...(await listed).partitions].map(

@@ -27,7 +27,7 @@ import {
 
 describe('disk read scheduling', () => {
   const defaults = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
-  const callOptions = { deadlineMs: 90_000 };
+  const callOptions = { timeoutMs: 90_000 };
 
   it('limits concurrent disk reads for a stream with a small flow-control window', async () => {
     const { channel, startedReads, releaseDisks } = await serveStalledDisks();
@@ -189,7 +189,7 @@ describe('memory limit on fetched but unsent data', () => {
       let waiting = calls;
       for (let at = 0; at < calls; at++) {
         void channel
-          .unary(fetchService.fetch, { ...settings, partitions }, { deadlineMs: 90_000 })
+          .unary(fetchService.fetch, { ...settings, partitions }, { timeoutMs: 90_000 })
           .then((response) => (waiting -= topicsWithData(response).length));
       }
       for (let round = 0; round < 3; round++) await settle();
@@ -211,7 +211,7 @@ describe('memory limit on fetched but unsent data', () => {
     const response = channel.unary(
       fetchService.fetch,
       { ...settings, partitions },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     for (let round = 0; round < 3; round++) await settle();
     expect(topicsWithData(await response)).toHaveLength(partitions.length);
@@ -256,7 +256,7 @@ describe('memory limit on fetched but unsent data', () => {
     const response = channel.unary(
       fetchService.fetch,
       { ...settings, partitions },
-      { deadlineMs: 9_000 },
+      { timeoutMs: 9_000 },
     );
     await settle();
     const before = liveBufferBytes();

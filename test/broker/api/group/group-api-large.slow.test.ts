@@ -11,7 +11,7 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, topicIdFor } from '../../coordinator/group/group-builders.ts';
 import { serveGroups } from '../api-fixture.ts';
 
-const limit = { deadlineMs: 5_000 };
+const limit = { timeoutMs: 5_000 };
 
 /** Builds a group from a map of topic name to number of committed partitions. */
 function groupWith(commits: Readonly<Record<string, number>>): GroupState {

@@ -16,7 +16,7 @@ describe('GroupApi.fetchOffsets', () => {
     const { topicId, partition } = parsePartitionKey(key);
     const list = { topicId, topic: '', partitions: [partition, partition], given: [] };
     const request = { group: 'g', generation: 0, partitions: [list, list] };
-    const call = channel.unary(groupService.fetchOffsets, request, { deadlineMs: 5_000 });
+    const call = channel.unary(groupService.fetchOffsets, request, { timeoutMs: 5_000 });
     expect((await rpc.settled(call)).offsets).toMatchObject([{ position: { offset: 7 } }]);
   });
 });

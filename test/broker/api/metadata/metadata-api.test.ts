@@ -31,7 +31,7 @@ describe('GetMetadata', () => {
     const send = async (linearizable: boolean): Promise<void> => {
       const request = { topics: [], minRevision: revision(0), linearizable };
       responses.push(
-        await channel.unary(metadataService.getMetadata, request, { deadlineMs: 10_000 }),
+        await channel.unary(metadataService.getMetadata, request, { timeoutMs: 10_000 }),
       );
     };
     const pending = send(true);

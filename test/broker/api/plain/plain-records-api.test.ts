@@ -12,7 +12,7 @@ import { after, clusterOf, state, topicWith } from '../../../proto/metadata/meta
 import { startCluster } from '../../../sim/scenarios/setup.ts';
 import { apiFixture, FakeMetadata } from '../api-fixture.ts';
 
-const options = { deadlineMs: 60_000, headers: { authorization: 'Bearer token' } };
+const options = { timeoutMs: 60_000, headers: { authorization: 'Bearer token' } };
 const target = (partition: number) => ({
   topicId: noTopicId,
   topic: 'orders',

@@ -161,7 +161,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
       const rpc = apiFixture({ partitions: singlePartition(driver) });
       const channel = await rpc.start();
       const reply = await rpc.settled(
-        channel.unary(produceService.awaitStored, { ...request, ...level }, { deadlineMs: 5_000 }),
+        channel.unary(produceService.awaitStored, { ...request, ...level }, { timeoutMs: 5_000 }),
       );
       expect(reply).toEqual({ reached, storedBy: [1, 2], isrSize: 2 });
     },
@@ -249,7 +249,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     const partitions = fakePartitions(() => ({ kind: 'failed', failure }));
     const rpc = apiFixture({ partitions, tokens: 'secret anna produce' });
     const channel = await rpc.start();
-    const call = channel.unary(produceService.awaitStored, request, { deadlineMs: 1_000, headers });
+    const call = channel.unary(produceService.awaitStored, request, { timeoutMs: 1_000, headers });
     const error = await rpc.settled(call).catch((caught: unknown) => caught);
     await rpc.close();
     return error;

@@ -65,7 +65,7 @@ function openStream(channel: RpcChannel, received: string[] = []) {
 const senders = {
   stream: (channel: RpcChannel, request: ProduceRequest) => void openStream(channel).send(request),
   call: (channel: RpcChannel, request: ProduceRequest) =>
-    void channel.unary(produceService.produce, request, { deadlineMs: 60_000 }),
+    void channel.unary(produceService.produce, request, { timeoutMs: 60_000 }),
 };
 
 describe('produce requests awaiting acknowledgement', () => {
@@ -106,7 +106,7 @@ describe('produce requests awaiting acknowledgement', () => {
     const before = kept();
     for (let at = 0; at < 10; at++) {
       const abort = new AbortController();
-      const options = { deadlineMs: 60_000, signal: abort.signal };
+      const options = { timeoutMs: 60_000, signal: abort.signal };
       channel
         .unary(produceService.produce, request([singleRecord]), options)
         .catch(() => undefined);
@@ -127,7 +127,7 @@ describe('produce requests awaiting acknowledgement', () => {
     const { driver, world, awaitRequest, settle, dial } = await stalledNode(few);
     const sendAndCancel = async (channel: RpcChannel): Promise<string> => {
       const abort = new AbortController();
-      const options = { deadlineMs: 60_000, signal: abort.signal };
+      const options = { timeoutMs: 60_000, signal: abort.signal };
       const code = channel.unary(produceService.awaitStored, awaitRequest, options).then(
         () => 'responded',
         (caught: unknown) => HighwaterError.from(caught).code,
@@ -181,7 +181,7 @@ describe('produce requests awaiting acknowledgement', () => {
     }
     const full = 1 + writeLimits.maxPendingWrites;
     const send = async (channel: RpcChannel, message: ProduceRequest): Promise<string[]> => {
-      const reply = channel.unary(produceService.produce, message, { deadlineMs: 1_000 });
+      const reply = channel.unary(produceService.produce, message, { timeoutMs: 1_000 });
       await settle();
       return outcomeCodes(await reply);
     };

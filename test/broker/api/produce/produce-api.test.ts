@@ -38,7 +38,7 @@ describe('produce retries', () => {
       const reply = channel.unary(
         produceService.produce,
         { requestId: 1, acks: 'leader', timeoutMs: 0, partitions, batches: [bytes] },
-        { deadlineMs: 60_000 },
+        { timeoutMs: 60_000 },
       );
       await rpc.time.advance(10);
       await world.settle();
@@ -114,7 +114,7 @@ describe('produce validation', () => {
     const reply = channel.unary(
       produceService.produce,
       { requestId: 1, acks: 'leader', timeoutMs: 0, partitions, batches },
-      { deadlineMs: 60_000 },
+      { timeoutMs: 60_000 },
     );
     await rpc.time.advance(10);
     await world.settle();
@@ -148,7 +148,7 @@ describe('produce buffer retention', () => {
       const from = driver.log.endOffset;
       for (let requestId = 1; requestId <= times; requestId++) {
         const request = { requestId, acks: 'leader', timeoutMs: 0, partitions, batches } as const;
-        const reply = channel.unary(produceService.produce, request, { deadlineMs: 60_000 });
+        const reply = channel.unary(produceService.produce, request, { timeoutMs: 60_000 });
         await rpc.time.advance(10);
         await world.settle();
         await rpc.settled(reply);

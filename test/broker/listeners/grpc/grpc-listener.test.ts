@@ -17,7 +17,7 @@ import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { apiFixture, serveApi, singlePartition } from '../../api/api-fixture.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
 
-const deadlineMs = 5_000;
+const timeoutMs = 5_000;
 const largest = Number.MAX_SAFE_INTEGER;
 /** A partition of an unknown topic. */
 const named = { topicId: '' as TopicId, topic: 'nowhere', partition: partitionNumber(0) };
@@ -49,12 +49,12 @@ describe('gRPC listener with hostile input', () => {
       channel.unary(
         fetchService.fetch,
         { ...fetchRequest, ...request, level: 'leader' },
-        { deadlineMs },
+        { timeoutMs },
       ),
     );
     // The broker has no metadata yet, so it cannot report the topic as unknown.
     expect(partitions[0]?.failure?.code).toBe('LEADER_NOT_AVAILABLE');
-    expect(rpc.clientClock.now() - started).toBeLessThan(deadlineMs);
+    expect(rpc.clientClock.now() - started).toBeLessThan(timeoutMs);
   });
 
   it.each([
@@ -64,20 +64,20 @@ describe('gRPC listener with hostile input', () => {
   ])('rejects offset %s, which is not a non-negative safe integer', async (_what, varint) => {
     const target = Buffer.concat([Buffer.of(0x12, 1, 0x61, 0x20), Buffer.from(varint, 'hex')]);
     const request = Buffer.concat([Buffer.of(0x0a, target.length), target]);
-    const error = await failure(rpc, channel.unary(rawFetch, request, { deadlineMs }));
+    const error = await failure(rpc, channel.unary(rawFetch, request, { timeoutMs }));
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
   });
 
   it('rejects a fetch or produce that lists too many partitions', async () => {
     const reads = { ...fetchRequest, level: 'leader' as const };
     const partitions = times(limits.maxRepeatedElements + 1, read);
-    const fetched = channel.unary(fetchService.fetch, { ...reads, partitions }, { deadlineMs });
+    const fetched = channel.unary(fetchService.fetch, { ...reads, partitions }, { timeoutMs });
     expect(await failure(rpc, fetched)).toMatchObject({ code: 'INVALID_REQUEST' });
     const writes = times(limits.maxRepeatedElements + 1, write);
     const produced = channel.unary(
       produceService.produce,
       { requestId: 1, acks: 'all', timeoutMs: 0, partitions: writes, batches: [] },
-      { deadlineMs },
+      { timeoutMs },
     );
     expect(await failure(rpc, produced)).toMatchObject({ code: 'INVALID_REQUEST' });
   });
@@ -85,7 +85,7 @@ describe('gRPC listener with hostile input', () => {
   it('rejects partition lists that exceed the limit only in total', async () => {
     const list = { ...named, partitions: times(60_000, named.partition), given: [] };
     const request = { group: 'g', generation: 0, partitions: [list, list] };
-    const call = channel.unary(groupService.fetchOffsets, request, { deadlineMs });
+    const call = channel.unary(groupService.fetchOffsets, request, { timeoutMs });
     expect(await failure(rpc, call)).toMatchObject({ code: 'INVALID_REQUEST' });
   });
 
@@ -97,7 +97,7 @@ describe('gRPC listener with hostile input', () => {
     ['two\nlines', '"\\n" at index 3'],
     ['c1 \u009b', 'at index 3'],
   ])('rejects the group name %j', async (group, text) => {
-    const call = channel.unary(groupService.describeGroup, { group }, { deadlineMs });
+    const call = channel.unary(groupService.describeGroup, { group }, { timeoutMs });
     const error = await failure(rpc, call);
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
     expect(error.message).toContain(text);

@@ -17,7 +17,7 @@ describe('Produce request defaults', () => {
     const request = { requestId: 1, acks: 'unspecified', timeoutMs: 0, batches: [bytes] } as const;
     let hasResponded = false;
     const reply = channel
-      .unary(produceService.produce, { ...request, partitions }, { deadlineMs: 60_000 })
+      .unary(produceService.produce, { ...request, partitions }, { timeoutMs: 60_000 })
       .finally(() => {
         hasResponded = true;
       });
@@ -67,7 +67,7 @@ describe('Produce request validation', () => {
     const partitions = [{ topicId: topic, topic: '', partition: partitionNumber(0), ...write }];
     const request = { requestId: 1, acks: 'none', timeoutMs: 0, batches } as const;
     const reply = await rpc.settled(
-      channel.unary(produceService.produce, { ...request, partitions }, { deadlineMs: 1_000 }),
+      channel.unary(produceService.produce, { ...request, partitions }, { timeoutMs: 1_000 }),
     );
     const outcome = reply.partitions[0]?.outcome;
     const failure = outcome?.kind === 'failure' ? outcome.value : undefined;

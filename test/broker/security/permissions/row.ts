@@ -30,7 +30,7 @@ export function grpc<Request, Response>(
     needs,
     send({ channels }, caller) {
       if (method.kind === 'unary')
-        return channels[caller].unary(method, request, { deadlineMs: 10_000 });
+        return channels[caller].unary(method, request, { timeoutMs: 10_000 });
       return new Promise((resolve, reject) => {
         const onMessage = (response: Response): void => {
           resolve(response);

@@ -4,8 +4,8 @@ import { PartitionQueue } from '../../../../client/producer/core/partition-queue
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { QueueHarness } from './queue-harness.ts';
 
-function createHarness(deadlineMs?: number): QueueHarness {
-  return new QueueHarness(new PartitionQueue<number[]>(true), deadlineMs);
+function createHarness(timeoutMs?: number): QueueHarness {
+  return new QueueHarness(new PartitionQueue<number[]>(true), timeoutMs);
 }
 
 const brokerError = (code: ConstructorParameters<typeof HighwaterError>[0]) =>

@@ -70,7 +70,7 @@ export class QueueHarness {
   readonly queue: PartitionQueue<number[]>;
   readonly log: SequencedLog;
   readonly outcomes = new Map<number, Outcome>();
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** Sent, but not yet handled by the leader. */
   requests: Request[] = [];
   /** Requests from dropped connections, which may still arrive. */
@@ -81,10 +81,10 @@ export class QueueHarness {
   #nextValue = 0;
   #last: OpenBatch | undefined;
 
-  constructor(queue: PartitionQueue<number[]>, deadlineMs = 1_000_000) {
+  constructor(queue: PartitionQueue<number[]>, timeoutMs = 1_000_000) {
     this.queue = queue;
     this.log = new SequencedLog();
-    this.deadlineMs = deadlineMs;
+    this.timeoutMs = timeoutMs;
     queue.sequence.begin({ producerId: 7, producerEpoch: 0 });
   }
 
@@ -108,7 +108,7 @@ export class QueueHarness {
       expectedBytes: 200,
       memory: undefined,
       // Some deadlines are out of order, as for records that waited for memory.
-      deadlineMs: this.nowMs + this.deadlineMs / (this.#nextValue % 4 === 3 ? 2 : 1),
+      deadlineMs: this.nowMs + this.timeoutMs / (this.#nextValue % 4 === 3 ? 2 : 1),
       isExclusive,
       expectedOffset: undefined,
     };

@@ -1,7 +1,7 @@
 import dns from 'node:dns';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-fixture.ts';
+import { timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 
 describe('GrpcConnector DNS refresh', () => {
@@ -23,7 +23,7 @@ describe('GrpcConnector DNS refresh', () => {
     lookup.mockResolvedValue([{ address: '127.0.0.1', family: 4 }] as never);
     const channel = fixture.connector.connect(`moved.test:${fixture.port}`, 'test');
     const callEcho = (): Promise<Buffer | undefined> =>
-      channel.unary(echo, Buffer.from('here?'), { deadlineMs }).catch(() => undefined);
+      channel.unary(echo, Buffer.from('here?'), { timeoutMs }).catch(() => undefined);
     let response = await callEcho();
     expect(response).toBeUndefined();
     while (response === undefined) response = await callEcho();

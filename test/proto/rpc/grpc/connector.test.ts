@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, rejection, text } from '../rpc-fixture.ts';
+import { rejection, text, timeoutMs } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 
@@ -26,7 +26,7 @@ describe('GrpcConnector address resolution', () => {
 
   async function callEcho(host: string): Promise<string> {
     const channel = fixture.connector.connect(`${host}:${fixture.port}`, 'test');
-    const response = await channel.unary(echo, Buffer.from('here'), { deadlineMs });
+    const response = await channel.unary(echo, Buffer.from('here'), { timeoutMs });
     await channel.close();
     return String(response);
   }
@@ -41,7 +41,7 @@ describe('GrpcConnector address resolution', () => {
     );
     resolver.mockRejectedValue(new Error('asked again'));
     const former = fixture.connector.connect(`slow.test:${fixture.port}`, 'test');
-    await former.unary(echo, Buffer.alloc(0), { deadlineMs: 20 }).catch(() => former.close());
+    await former.unary(echo, Buffer.alloc(0), { timeoutMs: 20 }).catch(() => former.close());
     const pending = callEcho('slow.test');
     setImmediate(finishLookup);
     expect(await pending).toBe('here');
@@ -66,7 +66,7 @@ describe('closing a gRPC channel', () => {
     await fixture.start();
     const created = firstSocket();
     const channel = fixture.connector.connect(`127.0.0.1:${fixture.port}`, 'test');
-    const response = channel.unary(echo, Buffer.from('here?'), { deadlineMs }).catch(() => 'none');
+    const response = channel.unary(echo, Buffer.from('here?'), { timeoutMs }).catch(() => 'none');
     const socket = await created;
     expect(socket.connecting).toBe(true);
     await channel.close();
@@ -79,7 +79,7 @@ describe('closing a gRPC channel', () => {
     fixture.server.unary(echo, (request) => Promise.resolve(request));
     const channel = await fixture.start();
     const created = firstSocket();
-    await channel.unary(echo, Buffer.from('here?'), { deadlineMs });
+    await channel.unary(echo, Buffer.from('here?'), { timeoutMs });
     const socket = await created;
     const closed = once(socket, 'close');
     fixture.forgetConnections();
@@ -106,7 +106,7 @@ describe('gRPC call cancelled in the tick in which it started', () => {
   let handled: string[];
 
   /** Calls on a connection arrive in order, so this also flushes all earlier calls. */
-  const callEcho = (word: string) => channel.unary(echo, text(word), { deadlineMs });
+  const callEcho = (word: string) => channel.unary(echo, text(word), { timeoutMs });
 
   beforeEach(async () => {
     fixture = new GrpcFixture();
@@ -123,14 +123,14 @@ describe('gRPC call cancelled in the tick in which it started', () => {
   afterEach(() => fixture.close());
 
   it.each([
-    ['CANCELLED', deadlineMs],
+    ['CANCELLED', timeoutMs],
     ['DEADLINE_EXCEEDED', 0],
   ])('never reaches the handler after failing with %s, not-written', async (code, ms) => {
     const error = await new Promise((resolve) => {
       // Start from a macrotask, so that the status is reported before any microtask runs.
       fixture.later(() => {
         const controller = new AbortController();
-        const options = { deadlineMs: ms, signal: controller.signal };
+        const options = { timeoutMs: ms, signal: controller.signal };
         resolve(rejection(channel.unary(echo, text('given up'), options)));
         if (code === 'CANCELLED') controller.abort();
       });
@@ -162,7 +162,7 @@ describe('long-lived gRPC channel', () => {
     const connect = vi.spyOn(http2, 'connect');
     const channel = await fixture.start();
     const callEcho = (): Promise<string> =>
-      channel.unary(echo, text('answered'), { deadlineMs }).then(
+      channel.unary(echo, text('answered'), { timeoutMs }).then(
         (response) => response.toString(),
         ({ code }: HighwaterError) => code,
       );

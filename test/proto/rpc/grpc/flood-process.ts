@@ -11,13 +11,13 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { testIdentity } from '../../link/link-world.ts';
 import { createTcpWorld } from '../../link/tcp-world.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-fixture.ts';
+import { text, timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 import { frameTypes, h2Frame, headerBlock, sendFrames } from './raw-frames.ts';
 
 const fixture = new GrpcFixture({
-  limits: { maxUnaryDeadlineMs: 200, keepaliveMs: 200, keepaliveTimeoutMs: 200 },
+  limits: { maxUnaryTimeoutMs: 200, keepaliveMs: 200, keepaliveTimeoutMs: 200 },
 });
 fixture.server.unary(echo, async (request) => request);
 fixture.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
@@ -44,7 +44,7 @@ for (let round = 0; round < 3; round++) await runAttacks();
 const before = await measureMemory();
 for (let round = 0; round < 5; round++) await runAttacks();
 const after = await measureMemory(before.heap + 1024 * 1024);
-const answer = await witness.unary(echo, text('still here'), { deadlineMs });
+const answer = await witness.unary(echo, text('still here'), { timeoutMs });
 const { calls, heldBytes } = fixture.server.usage();
 console.log(JSON.stringify({ before, after, answer: answer.toString(), calls, heldBytes }));
 await world.close();

@@ -6,7 +6,7 @@ import { findHttp2Stream, writeDirectly } from '../../../../proto/rpc/grpc/shims
 import { Rope, ropeSupport, verifyRopeSupport } from '../../../../proto/rpc/grpc/shims/rope.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-fixture.ts';
+import { timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 import { frame } from './raw-client.ts';
 
@@ -109,7 +109,7 @@ describe('batch framing', () => {
     ropeSupport.isVerified = false;
     try {
       const message = Buffer.alloc(100_000, 5);
-      const response = await channel.unary(echo, message, { deadlineMs });
+      const response = await channel.unary(echo, message, { timeoutMs });
       expect(response.equals(message)).toBe(true);
     } finally {
       ropeSupport.isVerified = true;

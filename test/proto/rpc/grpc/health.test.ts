@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { healthCheck, healthWatch } from '../../../../proto/rpc/grpc/health.ts';
 import type { RpcStreamHandlers } from '../../../../proto/runtime/rpc.ts';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs, failure } from '../rpc-fixture.ts';
+import { failure, timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 
 describe('gRPC health service', () => {
@@ -14,9 +14,9 @@ describe('gRPC health service', () => {
     fixture.server.unary(echo, async (request) => request);
     const channel = await fixture.start();
     for (const service of ['', 'test.v1.Raw']) {
-      expect(await channel.unary(healthCheck, { service }, { deadlineMs })).toEqual({ status: 1 });
+      expect(await channel.unary(healthCheck, { service }, { timeoutMs })).toEqual({ status: 1 });
     }
-    const unknown = channel.unary(healthCheck, { service: 'nope' }, { deadlineMs });
+    const unknown = channel.unary(healthCheck, { service: 'nope' }, { timeoutMs });
     expect(await failure(fixture, unknown)).toMatchObject({ code: 'UNKNOWN_SERVICE' });
   });
 
@@ -26,7 +26,7 @@ describe('gRPC health service', () => {
     fixture.server.unary(echo, async (request) => request);
     const channel = await fixture.start();
     for (const service of ['', 'test.v1.Raw']) {
-      expect(await channel.unary(healthCheck, { service }, { deadlineMs })).toEqual({ status: 2 });
+      expect(await channel.unary(healthCheck, { service }, { timeoutMs })).toEqual({ status: 2 });
     }
     const watch = (service: string): number[] => {
       const seen: number[] = [];

@@ -46,7 +46,7 @@ describe('gRPC headers and statuses', () => {
     onTestFinished(() => void proxy.close());
     const channel = new GrpcFixture().channel(port);
     onTestFinished(() => channel.close());
-    const call = channel.unary(healthCheck, { service: '' }, { deadlineMs: 20_000 });
+    const call = channel.unary(healthCheck, { service: '' }, { timeoutMs: 20_000 });
     await expect(call).rejects.toMatchObject({ code });
     await expect(call).rejects.toThrow(`in place of a broker, with HTTP status ${status}`);
   });

@@ -3,7 +3,7 @@ import protobuf from 'protobufjs/minimal.js';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { RpcCodec, StreamMethod } from '../../../../proto/runtime/rpc.ts';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-fixture.ts';
+import { timeoutMs } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 
@@ -74,7 +74,7 @@ describe('gRPC reflection service', () => {
     probe.react(undefined);
     const other = fixture.channel();
     for (let index = 0; index < 100; index++)
-      await other.unary(echo, Buffer.alloc(1), { deadlineMs });
+      await other.unary(echo, Buffer.alloc(1), { timeoutMs });
     expect(acceptedBytes).toBeLessThan(6 * megabyte.length);
   });
 });

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { seededRandom } from '../../../fuzz/random.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-fixture.ts';
+import { text, timeoutMs } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
@@ -18,7 +18,7 @@ describe('GrpcServer with malformed calls', () => {
   let raw: RawClient;
 
   beforeEach(async () => {
-    fixture = new GrpcFixture({ limits: { maxUnaryDeadlineMs: 300 } });
+    fixture = new GrpcFixture({ limits: { maxUnaryTimeoutMs: 300 } });
     fixture.server.unary(echo, async (request) => request);
     fixture.server.stream(chat, (stream) => ({
       onMessage: (message) => stream.send(message),
@@ -30,7 +30,7 @@ describe('GrpcServer with malformed calls', () => {
 
   /** After each attack, another client must still be served and nothing may be leaked. */
   afterEach(async () => {
-    const response = await fixture.channel().unary(echo, text('still here'), { deadlineMs });
+    const response = await fixture.channel().unary(echo, text('still here'), { timeoutMs });
     expect(response.toString()).toBe('still here');
     await raw.close();
     await fixture.close();
@@ -220,12 +220,12 @@ describe('GrpcServer with invalid HTTP/2 frames', () => {
     fixture.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
     await fixture.start();
     witness = fixture.channel();
-    await witness.unary(echo, text('before'), { deadlineMs });
+    await witness.unary(echo, text('before'), { timeoutMs });
   });
 
   /** An existing connection must still work, and the attacker's resources must be freed. */
   afterEach(async () => {
-    const response = await witness.unary(echo, text('unharmed'), { deadlineMs });
+    const response = await witness.unary(echo, text('unharmed'), { timeoutMs });
     expect(response.toString()).toBe('unharmed');
     await expect.poll(() => fixture.server.usage()).toMatchObject({ connections: 1, calls: 0 });
     expect(fixture.server.usage().heldBytes).toBe(0);

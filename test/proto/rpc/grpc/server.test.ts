@@ -11,7 +11,7 @@ import type { RpcStream } from '../../../../proto/runtime/rpc.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { describeRpc } from '../rpc.conformance.ts';
-import { deadlineMs, openChat, text } from '../rpc-fixture.ts';
+import { openChat, text, timeoutMs } from '../rpc-fixture.ts';
 import { deferred, StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
@@ -40,17 +40,17 @@ describe('GrpcServer limits', () => {
   it('closes connections over the total limit and keeps serving the others', async () => {
     await start({ maxConnections: 2 });
     const channel = fixture.channel();
-    await channel.unary(echo, text('first'), { deadlineMs });
+    await channel.unary(echo, text('first'), { timeoutMs });
     const second = await dial(fixture.port);
     const third = await dial(fixture.port);
     await once(third, 'close');
-    expect((await channel.unary(echo, text('on'), { deadlineMs })).toString()).toBe('on');
+    expect((await channel.unary(echo, text('on'), { timeoutMs })).toString()).toBe('on');
     second.destroy();
   });
 
   it('closes connections over the per-address limit', async () => {
     await start({ maxConnectionsPerAddress: 1 });
-    await fixture.channel().unary(echo, text('first'), { deadlineMs });
+    await fixture.channel().unary(echo, text('first'), { timeoutMs });
     const other = new RawClient(fixture.port);
     await once(other.session, 'close');
     expect(fixture.server.usage().connections).toBe(1);
@@ -109,7 +109,7 @@ describe('GrpcServer limits', () => {
     await expect.poll(() => fixture.server.usage().heldBytes).toBeGreaterThan(990_000);
     const request = Buffer.alloc(200_000);
     for (let index = 0; index < 5; index++)
-      expect((await fixture.channel().unary(echo, request, { deadlineMs })).length).toBe(200_000);
+      expect((await fixture.channel().unary(echo, request, { timeoutMs })).length).toBe(200_000);
     const logged = lines.filter(({ event }) => event === 'rpc-call-evicted');
     expect(logged).toHaveLength(1);
     expect(logged[0]?.fields['remote']).toContain('127.0.0.1:');
@@ -144,7 +144,7 @@ describe('GrpcServer limits', () => {
 
   it('applies the configured connection and stream windows', async () => {
     await start({});
-    await fixture.channel().unary(echo, text('x'), { deadlineMs });
+    await fixture.channel().unary(echo, text('x'), { timeoutMs });
     expect(fixture.server.usage().windows).toEqual([limits.rpcWindowBytes]);
     const raw = new RawClient(fixture.port);
     const [settings] = (await once(raw.session, 'remoteSettings')) as [
@@ -169,7 +169,7 @@ describe('GrpcServer with a client that does not read', () => {
       .poll(() => fixture.server.usage())
       .toMatchObject({ calls: 0, unreadBytes: 2_000_000 });
     for (let index = 0; index < 5; index++)
-      expect((await fixture.channel().unary(echo, text('x'), { deadlineMs })).length).toBe(500_000);
+      expect((await fixture.channel().unary(echo, text('x'), { timeoutMs })).length).toBe(500_000);
     await raw.close();
     await expect.poll(() => fixture.server.usage().unreadBytes).toBe(0);
     await fixture.close();
@@ -211,7 +211,7 @@ describe('GrpcServer with a client that does not read', () => {
     slow.pause();
     await once(slow, 'response');
     for (let index = 0; index < 20; index++) {
-      await fixture.channel().unary(echo, text('served'), { deadlineMs });
+      await fixture.channel().unary(echo, text('served'), { timeoutMs });
     }
     // The client also accepts one flow-control window, 64 KiB by default, without reading.
     expect(sentBytes).toBeLessThanOrEqual(limits.maxRpcStreamBufferBytes + 1 * MiB);
@@ -386,7 +386,7 @@ describe('GrpcServer keepalive', () => {
       return Promise.resolve(Buffer.alloc(responseBytes));
     });
     const channel = await fixture.start();
-    channel.unary(echo, text('all of it'), { deadlineMs }).catch(() => undefined);
+    channel.unary(echo, text('all of it'), { timeoutMs }).catch(() => undefined);
     await received.promise;
     expect(fixture.server.usage().connections).toBe(1);
     await expect.poll(() => fixture.server.usage().connections, { timeout: 10_000 }).toBe(0);

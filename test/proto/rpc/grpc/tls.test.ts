@@ -8,7 +8,7 @@ import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connec
 import type { ServerTls } from '../../../../proto/runtime/node/tls.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-fixture.ts';
+import { text, timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 
 const pem = (name: string) => readFileSync(new URL(`./certificates/${name}.pem`, import.meta.url));
@@ -48,7 +48,7 @@ describe('gRPC over TLS', () => {
     const connector = new GrpcConnector({ clock: realClock, ...options });
     const channel = connector.connect(`127.0.0.1:${fixture.port}`, 'test');
     try {
-      return (await channel.unary(echo, text('who'), { deadlineMs })).toString();
+      return (await channel.unary(echo, text('who'), { timeoutMs })).toString();
     } catch (error) {
       const { code, outcome } = HighwaterError.from(error);
       return `${code} ${outcome}`;
@@ -173,8 +173,7 @@ describe('gRPC over TLS', () => {
       text(context.certificateSubject ?? '-'),
     );
     const channel = await fixture.start();
-    const fetchSubject = () =>
-      channel.unary(echo, text('who'), { deadlineMs }).then(String, String);
+    const fetchSubject = () => channel.unary(echo, text('who'), { timeoutMs }).then(String, String);
     expect(await fetchSubject()).toContain('CN=alice');
     tls = untrusted;
     expect(await fetchSubject()).toContain('CN=alice');
@@ -195,7 +194,7 @@ it('closing a gRPC channel aborts an unanswered TLS handshake', async () => {
   const { port } = silent.address() as AddressInfo;
   const connector = new GrpcConnector({ clock: realClock, tls: () => trusting });
   const channel = connector.connect(`127.0.0.1:${port}`, 'test');
-  const response = channel.unary(echo, text('who'), { deadlineMs }).catch(() => 'none');
+  const response = channel.unary(echo, text('who'), { timeoutMs }).catch(() => 'none');
   const [socket] = (await once(silent, 'connection')) as [Socket];
   await once(socket, 'data');
   const ended = once(

@@ -123,7 +123,7 @@ export class RawWorker {
       this.#connector.connect(`host-${this.nodeId}:9092`, 'queue');
     this.#channels.set(this.nodeId, channel);
     return channel
-      .unary(method, request, { deadlineMs: waitMs + 1_500 })
+      .unary(method, request, { timeoutMs: waitMs + 1_500 })
       .catch((caught: unknown) => {
         // A host that has lost power never closes its connections.
         if (

@@ -97,7 +97,7 @@ function changeAcls(channel: RpcChannel, random: SeededRandom, topic: string): P
   return channel.unary(
     adminService.alterAcls,
     { requestId: '', add, remove: all },
-    { deadlineMs: 1_000 },
+    { timeoutMs: 1_000 },
   );
 }
 
@@ -146,7 +146,7 @@ class TenantProbe {
       batches: [Buffer.alloc(1)],
     } as const;
     const response = await this.#channel.unary(produceService.produce, request, {
-      deadlineMs: 1_000,
+      timeoutMs: 1_000,
       headers,
     });
     const outcome = response.partitions[0]?.outcome;
