@@ -1,5 +1,6 @@
 /** The test suites. A file's folder or suffix decides which one it belongs to: see docs/testing.md. */
 import { defineConfig } from 'vitest/config';
+import type { ProjectConfig } from 'vitest/node';
 
 const minute = 60_000;
 
@@ -14,36 +15,33 @@ const folderSuites = {
 const slowFiles = 'test/**/*.slow.test.ts';
 const isolatedFiles = 'test/**/*.isolated.test.ts';
 
+function suite(name: string, files: string, options: ProjectConfig = {}) {
+  // Timeouts only end a test that hangs, so they leave room for a slow and busy machine.
+  const timeouts = {
+    testTimeout: 2 * minute,
+    hookTimeout: 2 * minute,
+    expect: { poll: { timeout: minute, interval: 20 } },
+  };
+  return { test: { name, include: [files], ...timeouts, ...options } };
+}
+
 export default defineConfig({
   test: {
     globalSetup: 'test/support/compile.ts',
-    pool: 'forks',
     // Many files wait for processes and timers, so run two even on two cores.
     maxWorkers: 2,
-    testTimeout: minute,
-    hookTimeout: minute,
-    expect: { poll: { timeout: 20_000 } },
     projects: [
-      {
-        extends: true,
-        test: {
-          name: 'fast',
-          include: ['test/**/*.test.ts'],
-          exclude: [`test/{${Object.keys(folderSuites).join()}}/**`, slowFiles, isolatedFiles],
-          // Files share a process, because reloading the modules for each doubles the run time.
-          isolate: false,
-        },
-      },
-      { extends: true, test: { name: 'isolated', include: [isolatedFiles] } },
-      {
-        extends: true,
-        test: { name: 'slow', include: [slowFiles], isolate: false, testTimeout: 5 * minute },
-      },
-      ...Object.entries(folderSuites).map(([name, testTimeout]) => ({
-        extends: true as const,
-        // Files run one at a time, because one cluster of processes keeps two cores busy.
-        test: { name, include: [`test/${name}/**/*.test.ts`], testTimeout, fileParallelism: false },
-      })),
+      suite('fast', 'test/**/*.test.ts', {
+        exclude: [`test/{${Object.keys(folderSuites).join()}}/**`, slowFiles, isolatedFiles],
+        // Files share a process, because reloading the modules for each doubles the run time.
+        isolate: false,
+      }),
+      suite('isolated', isolatedFiles),
+      suite('slow', slowFiles, { isolate: false, testTimeout: 5 * minute }),
+      // These run one file at a time, because one cluster of processes keeps two cores busy.
+      ...Object.entries(folderSuites).map(([name, testTimeout]) =>
+        suite(name, `test/${name}/**/*.test.ts`, { testTimeout, fileParallelism: false }),
+      ),
     ],
   },
 });
