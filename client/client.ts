@@ -3,12 +3,11 @@
 import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
-import type { NodeId } from '../proto/model/ids.ts';
+import type { NodeId, TopicPartition } from '../proto/model/ids.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
-import type { PartitionRef } from './admin/reassignments.ts';
 import { TransactionAdmin } from './admin/transaction-admin.ts';
 import type { ClientContext } from './client-context.ts';
 import { ClientLog, type ClientLogger } from './client-log.ts';
@@ -187,7 +186,7 @@ export class Client implements AsyncDisposable {
    * The replicas of a partition according to the cached metadata, without those that a reassignment
    * is removing. Undefined if the partition is unknown.
    */
-  replicasOf({ topic, partition }: PartitionRef): readonly number[] | undefined {
+  replicasOf({ topic, partition }: TopicPartition): readonly number[] | undefined {
     const found = this.#context.metadata.view.topicsByName.get(topic)?.partitions[partition];
     return found && targetReplicas(found);
   }

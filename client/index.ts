@@ -11,7 +11,7 @@ export {
   HighwaterError,
   type HighwaterErrorOptions,
 } from '../proto/model/errors.ts';
-export type { NodeId, PartitionNumber } from '../proto/model/ids.ts';
+export type { NodeId, PartitionNumber, TopicPartition } from '../proto/model/ids.ts';
 export type { LockGuard } from '../proto/model/locks.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
 export type { QueueSettings } from '../proto/model/queue-settings.ts';
@@ -57,7 +57,6 @@ export type {
   DrainProgress,
   LaggingReplica,
   LeavingProgress,
-  PartitionRef,
   ReassignmentInfo,
   RemovalProgress,
 } from './admin/reassignments.ts';
@@ -90,7 +89,6 @@ export type { Consumer } from './consumer/consumer.ts';
 export type {
   ConsumerEvent,
   ConsumerOptions,
-  TopicPartition,
 } from './consumer/consumer-options.ts';
 export type {
   DeadLetterOptions,

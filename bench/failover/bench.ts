@@ -5,7 +5,6 @@
  */
 
 import {
-  type PartitionRef,
   partitionInfo,
   readReplica,
   until,
@@ -13,6 +12,7 @@ import {
 } from '../../broker/testing/cluster-view.ts';
 import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { type Client, connect } from '../../client/index.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { ProcessCluster, type ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
 import { percentile } from '../harness/figures.ts';
@@ -145,7 +145,7 @@ interface TrialContext {
   readonly progress: (text: string) => void;
 }
 
-const place: PartitionRef = { topic: 'failover', partition: 0 };
+const place: TopicPartition = { topic: 'failover', partition: 0 };
 const maxTransferAttempts = 3;
 
 /**

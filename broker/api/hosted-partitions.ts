@@ -6,7 +6,13 @@ import { addressFacts } from '../../proto/metadata/broker-addresses.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type {
+  NodeId,
+  PartitionNumber,
+  PartitionRef,
+  TopicId,
+  TopicRef,
+} from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
@@ -14,16 +20,7 @@ import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { createFailure, type Failure, failureToError } from './request.ts';
 
-/** Identifies a topic by `topicId`, or by its name if the ID is `noTopicId`. */
-export interface TopicRef {
-  readonly topicId: TopicId;
-  readonly topic: string;
-}
-
-export interface PartitionRef extends TopicRef {
-  readonly partition: PartitionNumber;
-}
-
+/** The `topicId` of a `TopicRef` that identifies its topic by name. */
 export const noTopicId = '' as TopicId;
 
 export interface HostedTopic

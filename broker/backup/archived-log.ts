@@ -1,11 +1,11 @@
 /** Reads what a bucket holds of one partition, in the same way for tiered and compacted topics. */
 import type { Extent, Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { hideTransactions } from '../api/fetch/transaction-filter.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
-import type { LogKey } from '../storage/log-key.ts';
 import { PartitionBucket } from '../tiering/partition-bucket.ts';
 import type { ClusterBackup } from './cluster-backup.ts';
 
@@ -42,7 +42,7 @@ export const emptyArchive: ArchivedLog = {
 /** Returns undefined if there is no manifest, and throws DAMAGED_LOG if it is unreadable. */
 export async function openTieredLog(
   store: ObjectStore,
-  partition: LogKey,
+  partition: TopicIdPartition,
 ): Promise<ArchivedLog | undefined> {
   const bucket = new PartitionBucket(store, partition);
   const manifest = (await bucket.readManifest())?.manifest;
@@ -66,7 +66,7 @@ export async function openTieredLog(
 /** Returns undefined if no copy was completed, and throws DAMAGED_LOG if its index is unreadable. */
 export async function openCompactedLog(
   backup: ClusterBackup,
-  partition: LogKey,
+  partition: TopicIdPartition,
 ): Promise<ArchivedLog | undefined> {
   const stored = backup.log(partition);
   const copy = await stored.index.read();

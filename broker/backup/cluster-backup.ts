@@ -7,11 +7,10 @@ import {
   OffsetsCopy,
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { baseOffsetOf, endOffsetOf } from '../replication/batch-offsets.ts';
-import type { LogKey } from '../storage/log-key.ts';
 
 interface Codec<Copy> {
   encode(copy: Copy): readonly Uint8Array[];
@@ -59,7 +58,7 @@ export class ClusterBackup {
       yield new StoredCopy(this.store, key, OffsetsCopy);
   }
 
-  log({ topicId, partition }: LogKey): StoredLog {
+  log({ topicId, partition }: TopicIdPartition): StoredLog {
     return new StoredLog(this.store, `${this.#folder}logs/${topicId}/${partition}/`);
   }
 

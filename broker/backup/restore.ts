@@ -9,12 +9,11 @@ import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copie
 import type { Takeover } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicId, type TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { restoreGuard } from '../../proto/model/restore.ts';
 import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { LogKey } from '../storage/log-key.ts';
 import {
   type ArchivedLog,
   type ArchivedObject,
@@ -47,7 +46,7 @@ export interface NewTopic {
   readonly takeover: Takeover | undefined;
 }
 
-export interface TargetPartition extends LogKey {
+export interface TargetPartition extends TopicIdPartition {
   readonly topic: string;
 }
 

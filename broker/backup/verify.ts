@@ -1,10 +1,10 @@
 /** Checks that everything a bucket lists is present and intact. Safe while a cluster is writing to it. */
 import type { MetadataCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicId, type TopicIdPartition } from '../../proto/model/ids.ts';
 import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
-import { type LogKey, logName } from '../storage/log-key.ts';
+import { logName } from '../storage/log-key.ts';
 import { listManifests } from '../tiering/partition-bucket.ts';
 import {
   type ArchivedLog,
@@ -25,11 +25,11 @@ export interface VerifyOptions {
 
 export interface BucketReport {
   readonly backups: { readonly clusterId: string; readonly metadata: MetadataCopy }[];
-  readonly logs: (LogKey & { readonly topic: string; readonly log: ArchivedLog })[];
+  readonly logs: (TopicIdPartition & { readonly topic: string; readonly log: ArchivedLog })[];
   readonly problems: string[];
 }
 
-interface FoundLog extends LogKey {
+interface FoundLog extends TopicIdPartition {
   open(): Promise<ArchivedLog | undefined>;
 }
 
@@ -43,7 +43,7 @@ export async function verifyBucket(
   const noteDamage = onDamage((message) => report.problems.push(message));
   const names = new Map<TopicId, string>();
   const found = new Map<string, FoundLog>();
-  const addTiered = (key: LogKey) =>
+  const addTiered = (key: TopicIdPartition) =>
     found.set(logName(key), { ...key, open: () => openTieredLog(store, key) });
   for (const backup of await ClusterBackup.list(store)) {
     for await (const copy of backup.allOffsets()) await copy.read().catch(noteDamage);

@@ -8,6 +8,7 @@ import {
   UsageError,
 } from '../../client/cli/command.ts';
 import { plural } from '../../client/cli/output.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { dataFile, lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
@@ -19,7 +20,7 @@ import {
   strayLogs,
   withOfflineDirectory,
 } from '../storage/inspect/offline-directory.ts';
-import { type LogKey, logName, parseLogName } from '../storage/log-key.ts';
+import { logName, parseLogName } from '../storage/log-key.ts';
 
 const dataOption = {
   name: 'data',
@@ -148,7 +149,10 @@ function withDataDirectory(
 }
 
 /** Resolves a log name. The log must have an entry in the meta store, a directory, or both. */
-async function resolveLogKey({ fs, path, store }: OfflineDirectory, name: string): Promise<LogKey> {
+async function resolveLogKey(
+  { fs, path, store }: OfflineDirectory,
+  name: string,
+): Promise<TopicIdPartition> {
   const key = parseLogName(name);
   if (key === undefined)
     throw new UsageError(

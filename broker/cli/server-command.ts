@@ -4,8 +4,8 @@ import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
 import { loadSettings, parseSettings } from '../main/config.ts';
 import { tuneGarbageCollector } from '../main/gc-tuning.ts';
-import { createNodeMachine, type Machine, type NodeMachine } from '../main/machine.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
+import { createNodeRuntime, type NodeRuntime, type ProcessRuntime } from '../main/node-runtime.ts';
 import { shareMemory } from '../main/resource-limits.ts';
 import { answerSupervisor, inheritedSettings } from '../main/shards/channel.ts';
 import { planShards, rejectOrphanedShards } from '../main/shards/layout.ts';
@@ -39,13 +39,13 @@ export const serverCommand: Command = {
     const inherited = inheritedSettings(context.environment);
     const settings = inherited ?? loadSettings(context);
     const config = parseSettings(settings);
-    const machine = createNodeMachine(config, context.environment);
-    const stopReloading = scheduleReloads(machine);
+    const runtime = createNodeRuntime(config, context.environment);
+    const stopReloading = scheduleReloads(runtime);
     try {
-      if (inherited !== undefined) return await serve(config, machine, context, answerSupervisor);
-      await rejectOrphanedShards(machine.fileSystem, config);
-      if (config.shards === 0) return await serve(config, machine, context);
-      return await supervise(config, planShards(settings), machine, context);
+      if (inherited !== undefined) return await serve(config, runtime, context, answerSupervisor);
+      await rejectOrphanedShards(runtime.fileSystem, config);
+      if (config.shards === 0) return await serve(config, runtime, context);
+      return await supervise(config, planShards(settings), runtime, context);
     } finally {
       stopReloading();
     }
@@ -56,8 +56,8 @@ export const serverCommand: Command = {
 const reloadIntervalMs = 60_000;
 
 /** Handles SIGHUP even without TLS, so that signalling every node never terminates one. */
-function scheduleReloads(machine: NodeMachine): () => void {
-  const reload = (): void => machine.reload();
+function scheduleReloads(runtime: ProcessRuntime): () => void {
+  const reload = (): void => runtime.reload();
   process.on('SIGHUP', reload);
   const timer = setInterval(reload, reloadIntervalMs).unref();
   return () => {
@@ -69,7 +69,7 @@ function scheduleReloads(machine: NodeMachine): () => void {
 /** Runs a node until the signal aborts and returns the exit code. Exits if the node fails. */
 export async function serve(
   config: NodeConfig,
-  machine: Machine,
+  runtime: NodeRuntime,
   {
     signal,
     output,
@@ -77,7 +77,7 @@ export async function serve(
   onStarted?: (node: RunningNode) => void,
 ): Promise<number> {
   tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
-  const node = await startNode(config, machine, signal);
+  const node = await startNode(config, runtime, signal);
   onStarted?.(node);
   const { grpc, peer, http } = node.addresses;
   output.value({ node: node.nodeId, grpc, peer, http });
@@ -85,13 +85,13 @@ export async function serve(
   const stopped = whenAborted(signal).then(() => node.stop());
   const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);
   if (failure !== undefined) {
-    machine.logger.error('node-failed', 'Fatal error; the node is exiting.', {
+    runtime.logger.error('node-failed', 'Fatal error; the node is exiting.', {
       error: failure,
     });
-    machine.flushLog();
+    runtime.flushLog();
     // The failed component may keep the event loop alive. The next start recovers as after a crash.
     process.exit(exitCodes.failed);
   }
-  machine.flushLog();
+  runtime.flushLog();
   return exitCodes.ok;
 }

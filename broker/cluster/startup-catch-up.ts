@@ -12,12 +12,11 @@ import {
   needsOutgoingReplicas,
 } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
-import type { LogKey } from '../storage/log-key.ts';
+import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 
 export class StartupCatchUp {
   readonly #self: NodeId;
-  #behind: readonly LogKey[];
+  #behind: readonly TopicIdPartition[];
   /** How many of those partitions have a leader or are about to elect one. */
   #blockingCount = 0;
 

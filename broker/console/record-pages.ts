@@ -8,6 +8,7 @@ import type { FieldView, RecordsResponse, RecordView } from '../../proto/console
 import { isTopicName } from '../../proto/metadata/topic-name.ts';
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import type { RecordCursor, RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { FairQueue } from '../../proto/runtime/concurrency.ts';
@@ -216,9 +217,7 @@ export async function readRecord(
 }
 
 /** Returns where a dead letter came from, or undefined for any other record. */
-export function deadLetterSource(
-  headers: readonly RecordHeader[],
-): { readonly topic: string; readonly partition: number } | undefined {
+export function deadLetterSource(headers: readonly RecordHeader[]): TopicPartition | undefined {
   const read = (name: string): string =>
     headers.find(({ key }) => key === deadLetterHeaderPrefix + name)?.value?.toString() ?? '';
   const [topic, partition] = [read('topic'), read('partition')];

@@ -1,6 +1,7 @@
 /** Reads the cluster's event journal, to narrate a lesson and to inspect its elections. */
 import type { Client, ClusterEvent } from '../../client/index.ts';
-import { type PartitionRef, until } from '../testing/cluster-view.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
+import { until } from '../testing/cluster-view.ts';
 
 const retryMs = 200;
 /** Routine events that would only add noise to every lesson. */
@@ -79,7 +80,7 @@ export interface ObservedElection {
 /** Waits for the journal to record an election of the partition in a later epoch. */
 export async function waitForElection(
   client: Client,
-  target: PartitionRef,
+  target: TopicPartition,
   epoch: number,
 ): Promise<ObservedElection> {
   const subject = `${target.topic}/${target.partition}`;

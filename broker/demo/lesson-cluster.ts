@@ -5,10 +5,11 @@
 
 import { openClient } from '../../client/client.ts';
 import { type Client, connect, type Producer, type ProducerOptions } from '../../client/index.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { type PartitionRef, partitionInfo, until, waitForLeader } from '../testing/cluster-view.ts';
+import { partitionInfo, until, waitForLeader } from '../testing/cluster-view.ts';
 import type { ProcessCluster } from '../testing/process-cluster.ts';
 import type { ProcessNode } from '../testing/process-node.ts';
 
@@ -28,7 +29,7 @@ const requestTimeoutMs = 1_000;
 export class LessonCluster {
   readonly processes: ProcessCluster;
   readonly client: Client;
-  readonly target: PartitionRef = { topic: 'orders', partition: 0 };
+  readonly target: TopicPartition = { topic: 'orders', partition: 0 };
   readonly #clients: Client[] = [];
   readonly #producers: Producer[] = [];
 

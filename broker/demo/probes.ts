@@ -4,7 +4,8 @@
  */
 import type { Acks, Client, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type PartitionRef, readReplica, until } from '../testing/cluster-view.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
+import { readReplica, until } from '../testing/cluster-view.ts';
 import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
@@ -39,7 +40,7 @@ export class Probes {
   /** Sends one record and waits for its outcome. */
   async send(
     client: Client,
-    target: PartitionRef,
+    target: TopicPartition,
     { acks, timeoutMs = 10_000, idempotent = true }: ProbeOptions,
   ): Promise<ProbeResult> {
     const value = this.history.next(acks);

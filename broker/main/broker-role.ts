@@ -52,10 +52,10 @@ import type { ListenerPolicies } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { TieringManager } from '../tiering/tiering-manager.ts';
-import type { Machine } from './machine.ts';
+import type { NodeRuntime } from './node-runtime.ts';
 
 export interface BrokerRoleOptions {
-  readonly machine: Machine;
+  readonly runtime: NodeRuntime;
   readonly time: ClusterTime;
   readonly nodeId: NodeId;
   readonly incarnationId: IncarnationId;
@@ -84,7 +84,7 @@ export class BrokerRole {
   readonly #options: BrokerRoleOptions;
   readonly #cluster: ClusterMember;
   readonly #controllerChannel: ControllerChannel;
-  readonly #runtime: ReplicaRuntime;
+  readonly #replicaRuntime: ReplicaRuntime;
   readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
   readonly tiering: TieringManager;
@@ -98,8 +98,8 @@ export class BrokerRole {
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
-    const { machine, endpoint, nodeId } = options;
-    const { clock, logger, bootId } = machine;
+    const { runtime, endpoint, nodeId } = options;
+    const { clock, logger, bootId } = runtime;
     this.#cluster = new ClusterMember(
       { ...options, clock, logger, bootId },
       {
@@ -134,7 +134,7 @@ export class BrokerRole {
       reassignments: reassignmentPolicy(options.reassignmentBytesPerSecond, () => this.image),
     });
     this.metadata.watch(() => streams.updateThrottle(this.image, nodeId));
-    this.#runtime = new ReplicaRuntime({
+    this.#replicaRuntime = new ReplicaRuntime({
       clock,
       logger,
       streams,
@@ -147,8 +147,8 @@ export class BrokerRole {
       nodeId,
       clock,
       logger,
-      store: machine.objectStore,
-      limits: machine.tieringLimits,
+      store: runtime.objectStore,
+      limits: runtime.tieringLimits,
       retentionCheckMs: options.logs.limits.retentionCheckMs,
       image: () => this.image,
       expiryTime: () => options.time.confirmed(),
@@ -194,8 +194,8 @@ export class BrokerRole {
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
   serve(server: RpcServer, policyOf: ListenerPolicies): void {
-    const { nodeId, machine, directory, access } = this.#options;
-    const { clock, logger, random } = machine;
+    const { nodeId, runtime, directory, access } = this.#options;
+    const { clock, logger, random } = runtime;
     invariant(
       directory.identity !== undefined,
       'a broker must join a cluster before it serves requests',
@@ -231,13 +231,13 @@ export class BrokerRole {
       calls,
       traffic: this.traffic,
       ...coordinators,
-      random: machine.random,
-      inspectionWorker: machine.inspectionWorker,
+      random: runtime.random,
+      inspectionWorker: runtime.inspectionWorker,
       autoCreateTopics: this.#options.autoCreateTopics,
-      lostLeaders: this.#runtime.streams.lostLeaders,
+      lostLeaders: this.#replicaRuntime.streams.lostLeaders,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
-      remoteStorage: machine.objectStore && this.tiering,
+      remoteStorage: runtime.objectStore && this.tiering,
       settings: this.#options.settings,
     });
     this.#shareLeaders = api.shareLeaders;
@@ -264,29 +264,29 @@ export class BrokerRole {
     calls: BrokerCalls,
     shareLeaders: () => ShareLeaders,
   ) {
-    const { nodeId, machine, time, offsetsRetentionMs } = this.#options;
+    const { nodeId, runtime, time, offsetsRetentionMs } = this.#options;
     const shared: CoordinatorOptions & { readonly calls: BrokerCalls } = {
       nodeId,
       calls,
-      clock: machine.clock,
-      logger: machine.logger,
+      clock: runtime.clock,
+      logger: runtime.logger,
       image: () => this.metadata.image,
       replicas: () => this.#replicaManager,
       watchImage: (listener) => this.metadata.watch(listener),
       createTopic: (topic) =>
-        controller.createInternalTopic(machine.resizeInternalTopic?.(topic) ?? topic),
+        controller.createInternalTopic(runtime.resizeInternalTopic?.(topic) ?? topic),
     };
     this.#locks = createLockCoordinator({
       ...shared,
       brokerLeaseMs: this.#options.sessionMs,
       counters: this.traffic.locks,
     });
-    this.#queues = createQueueCoordinator({ ...shared, random: machine.random });
+    this.#queues = createQueueCoordinator({ ...shared, random: runtime.random });
     this.#groups = createGroupCoordinator({
       ...shared,
       offsetsRetentionMs,
       expiryTime: () => time.confirmed(),
-      busyBytes: machine.groupBusyBytes,
+      busyBytes: runtime.groupBusyBytes,
     });
     this.#transactions = new TransactionCoordinator({
       ...shared,
@@ -298,8 +298,8 @@ export class BrokerRole {
         queue: queueHost(shareLeaders, shared.image),
       },
       expiryTime: () => time.confirmed(),
-      maxEpoch: machine.maxProducerEpoch,
-      hangingCheckMs: machine.hangingCheckMs,
+      maxEpoch: runtime.maxProducerEpoch,
+      hangingCheckMs: runtime.hangingCheckMs,
     });
     return {
       lockCoordinator: this.#locks,
@@ -310,8 +310,8 @@ export class BrokerRole {
   }
 
   #startBackups(clusterId: ClusterId, groups: GroupCoordinator): void {
-    const { nodeId, machine, backupIntervalMs } = this.#options;
-    const { objectStore, clock, logger } = machine;
+    const { nodeId, runtime, backupIntervalMs } = this.#options;
+    const { objectStore, clock, logger } = runtime;
     if (objectStore === undefined) return;
     this.#backups = new BackupWriter({
       nodeId,
@@ -357,7 +357,7 @@ export class BrokerRole {
     this.#queues?.close();
     this.#replicaManager?.stop();
     this.tiering.close();
-    this.#runtime.close();
+    this.#replicaRuntime.close();
     this.metadata.close();
     this.#cluster.close();
   }
@@ -367,15 +367,15 @@ export class BrokerRole {
   }
 
   #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
-    const { nodeId, logs, machine } = this.#options;
+    const { nodeId, logs, runtime } = this.#options;
     this.#replicaManager = new ReplicaManager({
       nodeId,
       brokerEpoch,
       logs,
-      node: this.#runtime,
+      node: this.#replicaRuntime,
       tiers: this.tiering,
-      logger: machine.logger,
-      refreshBatchSize: machine.partitionsAtOnce,
+      logger: runtime.logger,
+      refreshBatchSize: runtime.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
     });
     const opened = this.#replicaManager.start(image);

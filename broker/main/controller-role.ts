@@ -38,10 +38,10 @@ import {
   readBootstrapProposal,
 } from '../cluster/bootstrap-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import type { Machine } from './machine.ts';
+import type { NodeRuntime } from './node-runtime.ts';
 
 export interface ControllerRoleOptions {
-  readonly machine: Machine;
+  readonly runtime: NodeRuntime;
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly storageId: StorageId;
@@ -77,20 +77,20 @@ export class ControllerRole {
   }
 
   private constructor(options: ControllerRoleOptions, store: RaftStore) {
-    const { machine, endpoint, nodeId, storageId, sessionMs } = options;
-    const { clock, logger } = machine;
+    const { runtime, endpoint, nodeId, storageId, sessionMs } = options;
+    const { clock, logger } = runtime;
     const state = new MetadataStateMachine(logger);
     const quorum = createQuorum(options, store, state);
     const journal = new EventJournal({ clock, logger });
     const queue = new DecisionQueue(quorumMetadataLog(quorum, state, journal, clock));
     const monitor = new ClusterMonitor({
-      machine: state,
+      stateMachine: state,
       queue,
       isActive: () => quorum.isActive,
       clock,
       logger,
       sessionMs,
-      fenceBatchSize: machine.partitionsAtOnce,
+      fenceBatchSize: runtime.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });
@@ -106,12 +106,16 @@ export class ControllerRole {
       onUp: () => undefined,
       onDown: (peer, reason) => monitor.onLinkDown(peer, reason === 'silent'),
     });
-    const publisher = new MetadataPublisher(state, logger, machine.metadataHistoryBytes);
+    const publisher = new MetadataPublisher(state, logger, runtime.metadataHistoryBytes);
     publisher.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
     const shared = { nodeId, quorum, journal, endpoint, clock, logger };
     this.#journalFollower = new JournalFollower(shared);
-    this.#reachability = new ReachabilityMonitor({ ...shared, connectedNodes, machine: state });
+    this.#reachability = new ReachabilityMonitor({
+      ...shared,
+      connectedNodes,
+      stateMachine: state,
+    });
 
     quorum.watch(({ leader, term, commitIndex }) => {
       const { log, leaderCommit } = quorum.state;
@@ -170,8 +174,8 @@ export class ControllerRole {
   }
 
   #serveControlRequests(options: ControllerRoleOptions, queue: DecisionQueue): ConnectedNodes {
-    const { machine, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
-    const { clock, logger, random } = machine;
+    const { runtime, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
+    const { clock, logger, random } = runtime;
     const { quorum } = this;
     const state = this.#state;
     const monitor = this.#monitor;
@@ -197,7 +201,7 @@ export class ControllerRole {
     const service = createControlService({
       identity: { clusterId, storageId },
       quorum,
-      machine: state,
+      stateMachine: state,
       queue,
       monitor,
       clock,
@@ -221,14 +225,14 @@ function createQuorum(
   store: RaftStore,
   state: MetadataStateMachine,
 ): Quorum {
-  const { machine, endpoint, nodeId, storageId, electionMs } = options;
-  const { clock, random, logger, snapshots = snapshotSizes } = machine;
+  const { runtime, endpoint, nodeId, storageId, electionMs } = options;
+  const { clock, random, logger, snapshots = snapshotSizes } = runtime;
   const self = voterId(nodeId, storageId);
   return new Quorum({
     self,
     store,
     transport: createLinkTransport({ endpoint, clock, self }),
-    machine: state,
+    stateMachine: state,
     clock,
     random,
     logger,
@@ -273,7 +277,7 @@ function initialVoters({ voters }: Formation, quorum: readonly PeerAddress[]): V
 }
 
 function logQuorumProblems(options: ControllerRoleOptions, { status, state }: Quorum): void {
-  const { logger } = options.machine;
+  const { logger } = options.runtime;
   // Logged on every start until repaired, because it explains why a majority may be missing.
   if (status.isDamaged)
     logger.error(

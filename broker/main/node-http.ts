@@ -32,7 +32,7 @@ import { type Certificates, internalClientTls, usesHttps } from '../security/cer
 import { anonymousToken } from '../security/token-authenticator.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
-import type { Machine } from './machine.ts';
+import type { NodeRuntime } from './node-runtime.ts';
 
 export interface NodeComponents {
   readonly nodeId: NodeId;
@@ -43,7 +43,7 @@ export interface NodeComponents {
 
 interface NodeHttpOptions extends NodeComponents {
   readonly config: NodeConfig;
-  readonly machine: Machine;
+  readonly runtime: NodeRuntime;
   readonly endpoint: LinkEndpoint;
   readonly access: AccessControl;
 }
@@ -62,10 +62,10 @@ export class NodeHttp {
   /** Starts listening, with only the health routes available. */
   static async listen(
     { httpListen }: NodeConfig,
-    machine: Machine,
+    runtime: NodeRuntime,
     readiness: NodeReadiness,
   ): Promise<NodeHttp> {
-    const server = machine.createHttpServer();
+    const server = runtime.createHttpServer();
     serveHealth(server, readiness);
     const port = await server.listen(httpListen.host, httpListen.port);
     return new NodeHttp(server, formatHostPort({ host: httpListen.host, port }));
@@ -73,8 +73,8 @@ export class NodeHttp {
 
   /** Adds the metrics and console routes, once the roles exist. */
   serve(options: NodeHttpOptions): Scrape {
-    const { config, machine, endpoint, access } = options;
-    const { clock, logger, certificates } = machine;
+    const { config, runtime, endpoint, access } = options;
+    const { clock, logger, certificates } = runtime;
     const node = createNodeView({ ...options, clock, certificates, audit: access.audit });
     const address = usesHttps(config) ? `https://${this.address}` : this.address;
     this.#console = createConsoleBackend({
@@ -84,7 +84,7 @@ export class NodeHttp {
       certificates,
       quorum: config.quorum,
       address: consoleAccess(config).kind === 'on' ? address : '',
-      connect: consoleClientFactory(machine, config.allowsPlaintextPasswords),
+      connect: consoleClientFactory(runtime, config.allowsPlaintextPasswords),
     });
     const metrics = nodeMetrics(node, this.#console.telemetry);
     const scrape = createScrape(metrics, clock, metricsAccessCheck(config, access));
@@ -101,7 +101,7 @@ export class NodeHttp {
 
 /** Supplies the web console with real clients, which it cannot import itself. */
 export function consoleClientFactory(
-  { clock, random }: Pick<Machine, 'clock' | 'random'>,
+  { clock, random }: Pick<NodeRuntime, 'clock' | 'random'>,
   allowPlaintextPassword = false,
 ) {
   return (brokers: readonly string[], user?: ConsoleUser, certificates?: Certificates) => {

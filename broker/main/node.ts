@@ -28,8 +28,8 @@ import { listenerPolicies } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
-import type { Machine } from './machine.ts';
 import { type NodeComponents, NodeHttp } from './node-http.ts';
+import type { NodeRuntime } from './node-runtime.ts';
 import { openStores, type Stores } from './stores.ts';
 
 export interface RunningNode extends NodeComponents {
@@ -65,12 +65,12 @@ const remoteStorageCheckMs = 2_000;
  */
 export async function startNode(
   config: NodeConfig,
-  machine: Machine,
+  runtime: NodeRuntime,
   signal: AbortSignal,
 ): Promise<RunningNode> {
-  const node = new NodeLifecycle(config, machine);
+  const node = new NodeLifecycle(config, runtime);
   const logStopRequest = (): void =>
-    machine.logger.info(
+    runtime.logger.info(
       'node-stop-requested',
       'Shutdown was requested during start-up; any log recovery will finish first.',
     );
@@ -89,7 +89,7 @@ export async function startNode(
 /** Owns a node's resources. Each is recorded as it opens, so a partial start can be undone. */
 class NodeLifecycle {
   readonly #config: NodeConfig;
-  readonly #machine: Machine;
+  readonly #runtime: NodeRuntime;
   readonly #incarnation: IncarnationId;
   readonly #failed: Promise<unknown>;
   #fail: (error: unknown) => void = () => undefined;
@@ -101,10 +101,10 @@ class NodeLifecycle {
   #controller: ControllerRole | undefined;
   #broker: BrokerRole | undefined;
 
-  constructor(config: NodeConfig, machine: Machine) {
+  constructor(config: NodeConfig, runtime: NodeRuntime) {
     this.#config = config;
-    this.#machine = machine;
-    this.#incarnation = incarnationId(machine.random.uuid());
+    this.#runtime = runtime;
+    this.#incarnation = incarnationId(runtime.random.uuid());
     this.#failed = new Promise((resolve) => {
       this.#fail = resolve;
     });
@@ -112,34 +112,34 @@ class NodeLifecycle {
 
   async start(signal: AbortSignal): Promise<RunningNode> {
     const config = this.#config;
-    const machine = this.#machine;
+    const runtime = this.#runtime;
     const { nodeId, roles, quorum, peerListen } = config;
-    const { logger } = machine;
-    const access = createAccessControl(config, machine, {
+    const { logger } = runtime;
+    const access = createAccessControl(config, runtime, {
       image: () => this.#currentImage(),
       clusterId: () => this.#directory?.identity?.clusterId ?? noCluster,
     });
     const directory = await DataDirectory.open(
-      machine.fileSystem,
-      machine.absolutePath(config.dataDirectory),
+      runtime.fileSystem,
+      runtime.absolutePath(config.dataDirectory),
     );
     this.#directory = directory;
     directory.assertIdentity(undefined, nodeId);
     checkQuorumAddresses(config);
-    await checkRemoteStorage(machine);
+    await checkRemoteStorage(runtime);
 
     // Serve health checks first. Bootstrap and log recovery can take long enough for a supervisor
     // to assume that the node is dead.
     const readiness = new NodeReadiness(directory);
-    this.#http = await NodeHttp.listen(config, machine, readiness);
+    this.#http = await NodeHttp.listen(config, runtime, readiness);
 
     const identity = directory.identity ?? (await this.#joinCluster(directory, signal));
     const endpoint = this.#createEndpoint(identity.storageId, identity.clusterId);
-    const time = new ClusterTime(nodeId, machine);
+    const time = new ClusterTime(nodeId, runtime);
     this.#stores = await openStores({
       directory,
       time,
-      machine,
+      runtime,
       config,
       findTopic: (topicId) => this.#broker?.image.topics.get(topicId),
       onFatal: this.#fail,
@@ -159,7 +159,7 @@ class NodeLifecycle {
     const clusterIdCheck = new ClusterIdCheck({ nodeId, endpoint, quorum, logger });
     readiness.delegateTo(this.#broker ?? this.#controller, clusterIdCheck);
     const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
-    const scrape = this.#http.serve({ ...components, config, machine, endpoint, access });
+    const scrape = this.#http.serve({ ...components, config, runtime, endpoint, access });
     if (clients !== undefined) this.#broker?.start({ clients, listeners, peers });
 
     const http = this.#http.address;
@@ -195,12 +195,12 @@ class NodeLifecycle {
    */
   async #joinCluster(directory: DataDirectory, signal: AbortSignal): Promise<DirectoryIdentity> {
     const { nodeId, roles, quorum, peerListen } = this.#config;
-    const storageId = await ensureStorageId(directory, this.#machine.random);
+    const storageId = await ensureStorageId(directory, this.#runtime.random);
     const endpoint = this.#createEndpoint(storageId, noCluster);
     await endpoint.listen(peerListen.host, peerListen.port);
     const isVoter = roles.includes('controller') && quorum.some((voter) => voter.nodeId === nodeId);
     await joinOrBootstrap({
-      ...this.#machine,
+      ...this.#runtime,
       nodeId,
       isVoter,
       quorum,
@@ -225,7 +225,7 @@ class NodeLifecycle {
     const { nodeId, quorum, sessionMs } = this.#config;
     const ids = { clusterId, nodeId, storageId, incarnationId: this.#incarnation };
     this.#endpoint = createLinkEndpoint({
-      ...this.#machine,
+      ...this.#runtime,
       identity: { ...ids, ...featureLevels },
       configuredPeers: quorum,
       timings: { hangUpMs: sessionMs },
@@ -237,7 +237,7 @@ class NodeLifecycle {
     const { quorum, sessionMs, electionMs } = this.#config;
     this.#controller = await ControllerRole.open({
       ...context,
-      machine: this.#machine,
+      runtime: this.#runtime,
       store: context.stores.meta,
       quorum,
       sessionMs,
@@ -256,7 +256,7 @@ class NodeLifecycle {
     this.#broker = new BrokerRole({
       ...context,
       access,
-      machine: this.#machine,
+      runtime: this.#runtime,
       incarnationId: this.#incarnation,
       logs: context.stores.logs,
       controllers: config.quorum,
@@ -274,7 +274,7 @@ class NodeLifecycle {
       onFailure: this.#fail,
     });
     const policyOf = listenerPolicies(config);
-    this.#rpc = this.#machine.createRpcServer(
+    this.#rpc = this.#runtime.createRpcServer(
       () => readiness.isReady,
       (call) => access.signIn(call, call.remote, policyOf(call.listener)),
     );
@@ -295,7 +295,7 @@ class NodeLifecycle {
   }
 
   async #stop(): Promise<void> {
-    const { logger } = this.#machine;
+    const { logger } = this.#runtime;
     logger.info('node-stopping', 'Shutting down; transferring leadership first.');
     // Not awaited: a failing disk must not delay the leadership transfer.
     void this.#directory?.releaseShutdownSpace().catch(() => undefined);
@@ -317,7 +317,7 @@ class NodeLifecycle {
   }
 
   async #release(): Promise<void> {
-    this.#machine.objectStore?.close();
+    this.#runtime.objectStore?.close();
     await this.#http?.close();
     await this.#endpoint?.close();
     await this.#stores?.meta.close();
@@ -330,7 +330,7 @@ class NodeLifecycle {
  * Refuses a store that lacks conditional writes. A slow or failing one must not stop the node, and is
  * checked again before anything is written to it.
  */
-async function checkRemoteStorage({ objectStore, clock, logger }: Machine): Promise<void> {
+async function checkRemoteStorage({ objectStore, clock, logger }: NodeRuntime): Promise<void> {
   const checking = objectStore?.check?.();
   if (checking === undefined) return;
   const failure = await new Promise<unknown>((resolve) => {

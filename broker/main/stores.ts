@@ -11,12 +11,12 @@ import type { DataDirectory } from '../storage/data-directory.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
 import { logTables } from '../storage/log-store.ts';
 import { openIndexStore } from '../storage/segment/index-store.ts';
-import type { Machine } from './machine.ts';
+import type { NodeRuntime } from './node-runtime.ts';
 import { shareMemory } from './resource-limits.ts';
 
 export interface StoresOptions {
   readonly directory: DataDirectory;
-  readonly machine: Machine;
+  readonly runtime: NodeRuntime;
   readonly time: ClusterTime;
   readonly config: NodeConfig;
   readonly findTopic: (topicId: TopicId) => TopicImage | undefined;
@@ -31,9 +31,9 @@ export interface Stores {
 
 /** Opens the stores and recovers the logs. Indexes are rebuilt after an unclean shutdown. */
 export async function openStores(options: StoresOptions): Promise<Stores> {
-  const { directory, machine, config, findTopic } = options;
+  const { directory, runtime, config, findTopic } = options;
   const memory = shareMemory(config.memoryBytes);
-  const { keyValue, clock, logger } = machine;
+  const { keyValue, clock, logger } = runtime;
   // A crash leaves the space reservation behind. On a full disk, recovery needs that space.
   await directory.releaseShutdownSpace();
   const meta = await openMeta(keyValue, directory.path);
@@ -44,7 +44,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   const logs = await LogDirectory.open({
     directory,
     clock,
-    random: machine.logRandom ?? machine.random,
+    random: runtime.logRandom ?? runtime.random,
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,
@@ -60,7 +60,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
       tailCacheBytes: memory.tailCacheBytes,
       maxUnstoredBytes: memory.maxUnstoredBytes,
       maxUnstoredBytesPerLog: memory.maxUnstoredBytesPerLog,
-      ...machine.logLimits,
+      ...runtime.logLimits,
     },
     configOf: (key) => topicLogConfig(findTopic(key.topicId)),
     onFatal: (caught) => options.onFatal(caught),

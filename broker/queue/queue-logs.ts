@@ -1,18 +1,17 @@
 /** What queues need from the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
 
-import type { PartitionNumber } from '../../proto/model/ids.ts';
+import type { PartitionNumber, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { Failure } from '../api/request.ts';
-import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 
 export interface QueueLogs {
   /** Whether this broker leads a partition. Cheaper than `findLed`. */
-  isLeader(partition: PartitionId): boolean;
+  isLeader(partition: TopicIdPartition): boolean;
   /** Returns a partition that this broker leads, or why a queue cannot read it here. */
-  findLed(partition: PartitionId): LedPartition | Failure;
+  findLed(partition: TopicIdPartition): LedPartition | Failure;
   /** Gives a queue access to the logs until `signal` aborts. */
   open(queue: string, signal: AbortSignal): LogAccess;
 }
@@ -29,11 +28,11 @@ export interface LogAccess {
    * Reads whole batches of a partition that this broker leads, from its disk or from tiered storage.
    * Transaction markers and aborted records are hidden.
    */
-  read(partition: PartitionId, from: Offset, maxBytes: number): Promise<readonly Buffer[]>;
+  read(partition: TopicIdPartition, from: Offset, maxBytes: number): Promise<readonly Buffer[]>;
   /** Returns the uncompressed records of the batch at `header.at`, without blocking the event loop. */
   decompress(bytes: Buffer, header: BatchHeader): Promise<Buffer>;
   /** Looks up an end of the log or a timestamp. A timestamp after the last record means `latest`. */
-  findOffset(partition: PartitionId, target: 'earliest' | 'latest' | number): Promise<Offset>;
+  findOffset(partition: TopicIdPartition, target: 'earliest' | 'latest' | number): Promise<Offset>;
   /** Appends one batch with `acks=all`, whichever broker leads the partition. */
   append(
     partition: { readonly topic: string; readonly partition: PartitionNumber },

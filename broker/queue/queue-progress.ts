@@ -3,21 +3,20 @@
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicId } from '../../proto/model/ids.ts';
+import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { errorToFailure, type Failure, failureToError } from '../api/request.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
-import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
 import { queueCallTimeoutMs, shareLeaderMethods, shareStoreMethods } from './methods.ts';
 import type { ShareLeader } from './share-leader.ts';
 import { type ShareStats } from './share-leader.ts';
 import type { ShareLeaders } from './share-leaders.ts';
 
-export interface QueuePartitionStats extends PartitionId, ShareStats {
+export interface QueuePartitionStats extends TopicIdPartition, ShareStats {
   /** Set if the leader did not respond. Only `startOffset` and `dead` are known then. */
   readonly failure?: Failure;
 }
@@ -53,7 +52,7 @@ export class QueueProgress {
   }
 
   /** Fixes where the queue starts in partitions that it has not read yet. The first receive would too. */
-  async initialize(queue: string, partitions: readonly PartitionId[]): Promise<void> {
+  async initialize(queue: string, partitions: readonly TopicIdPartition[]): Promise<void> {
     await forEachConcurrent(partitions, concurrency, async (partition) => {
       await this.#options.calls.toLeader(
         partition,
@@ -93,7 +92,7 @@ export class QueueProgress {
   }
 
   /** Forgets the partition's state, and starts again at an offset. */
-  async reset(queue: string, partition: PartitionId, start: Offset): Promise<void> {
+  async reset(queue: string, partition: TopicIdPartition, start: Offset): Promise<void> {
     await this.#options.calls.toLeader(
       partition,
       shareLeaderMethods.reset,
@@ -127,7 +126,7 @@ export class QueueProgress {
       .sort((a, b) => a.id.partition - b.id.partition);
   }
 
-  #keyOf(queue: string, partition: PartitionId): string {
+  #keyOf(queue: string, partition: TopicIdPartition): string {
     return shareKey({
       ...partition,
       queueId: requireQueue(this.#options.metadata.image, queue).queueId,

@@ -6,6 +6,7 @@
 import { retainedBytes } from '../../proto/model/buffer-retention.ts';
 import { deliverAtHeader } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
@@ -15,7 +16,6 @@ import { crc32c } from '../../proto/records/crc32c.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
-import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import type { ScannedRecord } from './core/share-partition.ts';
 import { IndexedBatch } from './indexed-batch.ts';
 import type { LogAccess } from './queue-logs.ts';
@@ -86,14 +86,14 @@ export class ChunkCache {
 }
 
 export class RecordSource {
-  readonly #partition: PartitionId;
+  readonly #partition: TopicIdPartition;
   readonly #options: RecordSourceOptions;
   readonly #chunks = new Set<Chunk>();
   /** Workers that miss the same batch wait for one read of it. */
   readonly #reads = new Semaphore(1);
   #recordBytes = KiB;
 
-  constructor(partition: PartitionId, options: RecordSourceOptions) {
+  constructor(partition: TopicIdPartition, options: RecordSourceOptions) {
     this.#partition = partition;
     this.#options = options;
   }

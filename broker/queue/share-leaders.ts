@@ -4,7 +4,7 @@ import { groupSubject } from '../../proto/console/event-subjects.ts';
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import { producerId } from '../../proto/model/ids.ts';
+import { producerId, type TopicIdPartition } from '../../proto/model/ids.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
@@ -12,7 +12,6 @@ import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import { createFailure, errorToFailure, type Failure } from '../api/request.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { brokerShuttingDown } from '../cluster/metadata-source.ts';
-import type { PartitionId } from '../coordinator/group/core/group-state.ts';
 import type { ParticipantHost } from '../coordinator/transaction/participant-host.ts';
 import { parseShareKey, shareKey } from './core/share-store.ts';
 import { ChunkCache } from './record-source.ts';
@@ -75,7 +74,7 @@ export class ShareLeaders {
   }
 
   /** Returns the share partition, which may still be loading, or why this broker cannot serve it. */
-  open(queue: QueueImage, { topicId, partition }: PartitionId): ShareLeader | Failure {
+  open(queue: QueueImage, { topicId, partition }: TopicIdPartition): ShareLeader | Failure {
     const key = shareKey({ queueId: queue.queueId, topicId, partition });
     const known = this.#leaders.get(key);
     known?.refresh();

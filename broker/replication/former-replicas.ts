@@ -9,15 +9,15 @@
  *   records that the log never stored (rule 6.3).
  */
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
-import { type LogKey, logName } from '../storage/log-key.ts';
+import { logName } from '../storage/log-key.ts';
 import type { PartitionState } from './core/state.ts';
 import type { InheritedState } from './partition-driver.ts';
 import { toLogKey } from './partition-metadata.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
-interface ClosedReplica extends LogKey {
+interface ClosedReplica extends TopicIdPartition {
   readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
   readonly log: Pick<ReplicaLog, 'pendingChanges'>;
 }
@@ -27,10 +27,10 @@ export class FormerReplicas {
   #streams = 0;
   readonly #forfeited = new Map<string, LeaderEpoch>();
   readonly #changing = new Set<string>();
-  readonly #onChanged: (keys: readonly LogKey[]) => void;
+  readonly #onChanged: (keys: readonly TopicIdPartition[]) => void;
 
   /** `onChanged` is called when a log may be opened again. That can take long on a full disk. */
-  constructor(onChanged: (keys: readonly LogKey[]) => void) {
+  constructor(onChanged: (keys: readonly TopicIdPartition[]) => void) {
     this.#onChanged = onChanged;
   }
 
@@ -60,16 +60,16 @@ export class FormerReplicas {
   }
 
   /** Call this when the log is removed. A replica that returns can only lead a later epoch. */
-  forget(key: LogKey): void {
+  forget(key: TopicIdPartition): void {
     this.#forfeited.delete(logName(key));
   }
 
-  isChanging(key: LogKey): boolean {
+  isChanging(key: TopicIdPartition): boolean {
     return this.#changing.has(logName(key));
   }
 
   /** Hands the partition's state over to a new replica. */
-  takeInherited(key: LogKey): InheritedState {
+  takeInherited(key: TopicIdPartition): InheritedState {
     const forfeitedEpoch = this.#forfeited.get(logName(key));
     this.forget(key);
     return { streams: this.#streams, forfeitedEpoch };

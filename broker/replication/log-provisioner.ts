@@ -1,8 +1,9 @@
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { diskFullRetryMs } from '../storage/log/log-writer.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { type LogKey, logName } from '../storage/log-key.ts';
+import { logName } from '../storage/log-key.ts';
 import type { ReplicaNode } from './partition-driver.ts';
 
 /**
@@ -22,23 +23,26 @@ const maxLogsPerDeletion = 1_000;
 
 export class LogProvisioner {
   readonly #options: LogProvisionerOptions;
-  readonly #onAvailable: (keys: readonly LogKey[]) => void;
+  readonly #onAvailable: (keys: readonly TopicIdPartition[]) => void;
   /**
    * Each log's latest pending deletion. A replica can return and leave again before one has run.
    */
-  readonly #pendingDeletions = new Map<string, readonly LogKey[]>();
+  readonly #pendingDeletions = new Map<string, readonly TopicIdPartition[]>();
   /** Logs being quarantined. No new log is created in their place meanwhile. */
   readonly #quarantining = new Set<string>();
   /** The pending deletion that further logs may still join. */
-  #openDeletion: LogKey[] | undefined;
+  #openDeletion: TopicIdPartition[] | undefined;
 
   /** `onAvailable` is called with partitions whose logs may be created again. */
-  constructor(options: LogProvisionerOptions, onAvailable: (keys: readonly LogKey[]) => void) {
+  constructor(
+    options: LogProvisionerOptions,
+    onAvailable: (keys: readonly TopicIdPartition[]) => void,
+  ) {
     this.#options = options;
     this.#onAvailable = onAvailable;
   }
 
-  isRemoving(key: LogKey): boolean {
+  isRemoving(key: TopicIdPartition): boolean {
     return this.#pendingDeletions.has(logName(key)) || this.#quarantining.has(logName(key));
   }
 
@@ -47,10 +51,13 @@ export class LogProvisioner {
    * background, because only a running node can free space. A shutdown leaves the rest for next
    * time.
    */
-  async quarantineUnassigned(assigned: readonly LogKey[], isStopped: () => boolean): Promise<void> {
+  async quarantineUnassigned(
+    assigned: readonly TopicIdPartition[],
+    isStopped: () => boolean,
+  ): Promise<void> {
     const names = new Set(assigned.map(logName));
     const unassigned = [...this.#options.logs.keys()].filter((key) => !names.has(logName(key)));
-    const blocked: LogKey[] = [];
+    const blocked: TopicIdPartition[] = [];
     for (const key of unassigned)
       if (!isStopped() && (await hitsFullDisk(this.#quarantine(key)))) blocked.push(key);
     this.#markQuarantining(blocked);
@@ -58,12 +65,12 @@ export class LogProvisioner {
   }
 
   /** Creates logs. If a full disk keeps a stray directory in the way, that log is retried later. */
-  async create(keys: readonly LogKey[]): Promise<void> {
+  async create(keys: readonly TopicIdPartition[]): Promise<void> {
     const { logs, node } = this.#options;
     const strays = new Set(logs.strays);
     const free = keys.filter((key) => !strays.has(logName(key)));
     if (free.length > 0) await logs.create(free);
-    const blocked: LogKey[] = [];
+    const blocked: TopicIdPartition[] = [];
     for (const key of keys)
       if (strays.has(logName(key)) && (await hitsFullDisk(logs.create([key])))) blocked.push(key);
     this.#markQuarantining(blocked);
@@ -74,7 +81,10 @@ export class LogProvisioner {
    * Marks logs as being removed and returns the task that removes them. Pending deletions are
    * merged, because each costs several flushes and new replicas wait behind all of them.
    */
-  planRemoval(removed: readonly LogKey[], mode: 'delete' | 'quarantine'): () => Promise<void> {
+  planRemoval(
+    removed: readonly TopicIdPartition[],
+    mode: 'delete' | 'quarantine',
+  ): () => Promise<void> {
     const keys = removed.filter((key) => !this.#quarantining.has(logName(key)));
     if (mode === 'quarantine') {
       this.#markQuarantining(keys);
@@ -94,7 +104,7 @@ export class LogProvisioner {
     return () => this.#delete(deletion);
   }
 
-  async #delete(deletion: LogKey[]): Promise<void> {
+  async #delete(deletion: TopicIdPartition[]): Promise<void> {
     if (this.#openDeletion === deletion) this.#openDeletion = undefined;
     for (const name of deletion.map(logName))
       if (this.#pendingDeletions.get(name) === deletion) this.#pendingDeletions.delete(name);
@@ -103,7 +113,10 @@ export class LogProvisioner {
   }
 
   /** Quarantines the logs in `onDisk`, waiting for space if needed, then releases all `keys`. */
-  async #quarantineWithRetries(keys: readonly LogKey[], onDisk: readonly LogKey[]): Promise<void> {
+  async #quarantineWithRetries(
+    keys: readonly TopicIdPartition[],
+    onDisk: readonly TopicIdPartition[],
+  ): Promise<void> {
     const { node } = this.#options;
     try {
       for (const key of onDisk) {
@@ -116,7 +129,7 @@ export class LogProvisioner {
     }
   }
 
-  async #quarantine(key: LogKey): Promise<void> {
+  async #quarantine(key: TopicIdPartition): Promise<void> {
     const { logs, logger } = this.#options;
     const path = await logs.quarantine(key);
     if (path === undefined) return;
@@ -124,15 +137,15 @@ export class LogProvisioner {
     logger.warn('log-quarantined', message, { log: logName(key), path });
   }
 
-  #existing(keys: readonly LogKey[]): LogKey[] {
+  #existing(keys: readonly TopicIdPartition[]): TopicIdPartition[] {
     return keys.filter((key) => this.#options.logs.get(key) !== undefined);
   }
 
-  #markQuarantining(keys: readonly LogKey[]): void {
+  #markQuarantining(keys: readonly TopicIdPartition[]): void {
     for (const key of keys) this.#quarantining.add(logName(key));
   }
 
-  #release(keys: readonly LogKey[]): void {
+  #release(keys: readonly TopicIdPartition[]): void {
     for (const key of keys) this.#quarantining.delete(logName(key));
     this.#onAvailable(keys);
   }

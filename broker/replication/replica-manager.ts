@@ -16,13 +16,13 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
-import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { type LogKey, logName } from '../storage/log-key.ts';
+import { logName } from '../storage/log-key.ts';
 import { FormerReplicas } from './former-replicas.ts';
 import { LeaderRefresher, type LeaderRefresherOptions } from './leader/leader-refresher.ts';
 import { hasRepairSource, LogMaintenance } from './log-maintenance.ts';
@@ -73,7 +73,7 @@ export class ReplicaManager {
     this.#repairTracker = new RepairTracker(options.logs, options.node.clock, (replica) =>
       this.#refresh(replica),
     );
-    const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys));
+    const open = (keys: readonly TopicIdPartition[]): void => this.#enqueue(() => this.#open(keys));
     this.#former = new FormerReplicas(open);
     this.#provisioner = new LogProvisioner(options, open);
     this.#refresher = new LeaderRefresher(options, (driver) => this.#refresh(driver));
@@ -120,7 +120,7 @@ export class ReplicaManager {
     if (before === undefined) return;
     this.#image = image;
     this.#isAfterQuorumLoss = spansQuorumRecovery(before, image);
-    const added: LogKey[] = [];
+    const added: TopicIdPartition[] = [];
     for (const { before: previous, after: topic } of image.topics.changesSince(before.topics)) {
       if (topic !== undefined) {
         if (previous?.config !== topic.config) this.#configure(topic);
@@ -148,10 +148,14 @@ export class ReplicaManager {
     for (const driver of this.#drivers.values()) driver.step({ kind: 'stop' });
   }
 
-  #applyTopic(previous: TopicImage | undefined, topic: TopicImage, added: LogKey[]): void {
+  #applyTopic(
+    previous: TopicImage | undefined,
+    topic: TopicImage,
+    added: TopicIdPartition[],
+  ): void {
     const { nodeId } = this.#options;
     const { topicId } = topic;
-    const removed: LogKey[] = [];
+    const removed: TopicIdPartition[] = [];
     const changes =
       previous === undefined
         ? topic.partitions.values().map((after) => ({ before: undefined, after }))
@@ -267,7 +271,7 @@ export class ReplicaManager {
   }
 
   /** Closes replicas that are no longer assigned here and removes their logs, open or not. */
-  #drop(keys: readonly LogKey[]): void {
+  #drop(keys: readonly TopicIdPartition[]): void {
     if (keys.length === 0) return;
     for (const key of keys) {
       this.#repair.forget({ key });
@@ -281,7 +285,7 @@ export class ReplicaManager {
   }
 
   /** Opens those replicas that are still assigned here, creating or repairing logs as needed. */
-  async #open(keys: readonly LogKey[]): Promise<void> {
+  async #open(keys: readonly TopicIdPartition[]): Promise<void> {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
     if (missing.length > 0) await this.#provisioner.create(missing);
@@ -303,7 +307,7 @@ export class ReplicaManager {
   }
 
   /** The partition's current metadata, if it is assigned here and no old log is being removed. */
-  #assignment(key: LogKey): HostedPartition | undefined {
+  #assignment(key: TopicIdPartition): HostedPartition | undefined {
     const topic = this.#image?.topics.get(key.topicId);
     const partition = topic?.partitions.get(key.partition);
     const isHere = partition?.replicas.includes(this.#options.nodeId) === true;

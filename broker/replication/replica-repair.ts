@@ -12,12 +12,12 @@
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { predatesUncleanElection } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition } from '../../proto/metadata/image.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { type LogKey, logName } from '../storage/log-key.ts';
+import { logName } from '../storage/log-key.ts';
 import { agreedEpoch } from './core/verified-epoch.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 
@@ -96,7 +96,7 @@ export class ReplicaRepair {
    * A suspect replica may join the ISR on the strength of the records it kept. It must then not be
    * emptied if its topic becomes compacted, or it would be trusted with an empty log.
    */
-  onMetadata(key: LogKey, { topic, partition }: HostedPartition): void {
+  onMetadata(key: TopicIdPartition, { topic, partition }: HostedPartition): void {
     if (!topic.settings.compacts && partition.suspects.includes(this.#self))
       this.#keptRecords.add(logName(key));
   }

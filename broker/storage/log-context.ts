@@ -1,6 +1,7 @@
 /** The services, caches and limits that all logs of a data directory share. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
@@ -20,7 +21,7 @@ import { TailCache } from './log/tail-cache.ts';
 import { WriteBacklog } from './log/write-backlog.ts';
 import { PendingBatchMemory } from './log/write-queues.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
-import { type LogKey, logName } from './log-key.ts';
+import { logName } from './log-key.ts';
 import { LogStore } from './log-store.ts';
 import { TailQuarantine } from './recovery/tail-quarantine.ts';
 import { HandlePool } from './segment/handle-pool.ts';
@@ -49,7 +50,7 @@ export interface StorageOptions {
   readonly index: KeyValueStore;
   readonly limits?: Partial<LogLimits>;
   /** Returns the settings of a log's topic. Called when the log is first used. */
-  configOf(key: LogKey): LogConfig;
+  configOf(key: TopicIdPartition): LogConfig;
   /** Called once if storage fails. No more writes are acknowledged, and the node must stop. */
   onFatal(error: unknown): void;
 }
@@ -179,6 +180,6 @@ export async function createLogContext(
   };
 }
 
-export function logFolderPath({ logsPath }: LogContext, key: LogKey): string {
+export function logFolderPath({ logsPath }: LogContext, key: TopicIdPartition): string {
   return `${logsPath}/${logName(key)}`;
 }

@@ -5,6 +5,7 @@
  * is a stray: it is reported at every startup and never deleted (rule B3.17).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
@@ -24,7 +25,7 @@ import { quarantineFolder, removeLogs } from './log/log-removal.ts';
 import { PartitionLog } from './log/partition-log.ts';
 import type { LogLimits } from './log-config.ts';
 import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
-import { type LogKey, logName } from './log-key.ts';
+import { logName } from './log-key.ts';
 import { type LogMetadata, mayLackRecords, newLogMetadata } from './log-metadata.ts';
 import { LogChanges } from './log-store.ts';
 import type { RecoveryReport } from './recovery/log-recovery.ts';
@@ -93,24 +94,27 @@ export class LogDirectory {
   }
 
   /** The keys of all logs, ordered by topic ID and partition. */
-  keys(): Iterable<LogKey> {
+  keys(): Iterable<TopicIdPartition> {
     return this.#context.store.keys();
   }
 
   /** Returns the log if it exists. Reads only its metadata, not its files. */
-  get(key: LogKey): PartitionLog | undefined {
+  get(key: TopicIdPartition): PartitionLog | undefined {
     invariant(!this.#isClosed, 'the log directory must not be used after close');
     return this.#find(key);
   }
 
   /** The logs that may have lost stored records, through corruption or with the page cache. */
-  damagedLogs(hasLostPageCache = false): LogKey[] {
+  damagedLogs(hasLostPageCache = false): TopicIdPartition[] {
     const { store } = this.#context;
     return [...store.keys()].filter((key) => mayLackRecords(store.metadata(key), hasLostPageCache));
   }
 
   /** Durably creates empty logs that begin at offset `start`. */
-  async create(keys: readonly LogKey[], start: Offset = offset(0)): Promise<PartitionLog[]> {
+  async create(
+    keys: readonly TopicIdPartition[],
+    start: Offset = offset(0),
+  ): Promise<PartitionLog[]> {
     for (const key of keys) {
       if (this.#removing.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
         throw new HighwaterError('TOPIC_EXISTS', `log ${logName(key)} already exists`);
@@ -129,7 +133,7 @@ export class LogDirectory {
   }
 
   /** Deletes the logs' metadata and files. Call only for deletions the controller has committed. */
-  async delete(keys: readonly LogKey[]): Promise<void> {
+  async delete(keys: readonly TopicIdPartition[]): Promise<void> {
     for (const key of keys) this.#removing.add(logName(key));
     await this.#abandon(keys);
     await removeLogs(this.#context, keys);
@@ -140,7 +144,7 @@ export class LogDirectory {
    * Moves a log that does not belong on this node to `quarantine/` and returns its new path. If the
    * directory closes first, the log stays in place and the result is undefined.
    */
-  async quarantine(key: LogKey): Promise<string | undefined> {
+  async quarantine(key: TopicIdPartition): Promise<string | undefined> {
     if (this.#isClosed) return undefined;
     // `close` must not wait for this step: on a full disk, only closing the log unblocks it.
     await this.#logs.get(logName(key))?.checkpoint('unload');
@@ -155,7 +159,7 @@ export class LogDirectory {
   }
 
   /** A cheap check, without loading the log, of whether retention may have work to do. */
-  mayExpire(key: LogKey): boolean {
+  mayExpire(key: TopicIdPartition): boolean {
     const { store, expiryTime } = this.#context;
     const log = this.#logs.get(logName(key));
     const hint = log ?? store.metadata(key);
@@ -164,26 +168,33 @@ export class LogDirectory {
   }
 
   /** A cheap check of whether the log has anything to scrub. */
-  mayScrub(key: LogKey): boolean {
+  mayScrub(key: TopicIdPartition): boolean {
     const log = this.#find(key);
     return log !== undefined && this.#scrubber.mayScrub(log);
   }
 
   /** Checks a log, or only its segment at `path`, for corruption. Undefined if there is no log. */
-  async scrub(key: LogKey, throttle: TokenBucket, path?: string): Promise<ScrubReport | undefined> {
+  async scrub(
+    key: TopicIdPartition,
+    throttle: TokenBucket,
+    path?: string,
+  ): Promise<ScrubReport | undefined> {
     const log = this.#find(key);
     if (log === undefined) return undefined;
     return this.#runInBackground(throttle, () => this.#scrubber.scrub(log, throttle, path));
   }
 
   /** A cheap check of whether compaction may have work to do. */
-  mayCompact(key: LogKey, mayDropTombstones: boolean): boolean {
+  mayCompact(key: TopicIdPartition, mayDropTombstones: boolean): boolean {
     const log = this.#find(key);
     return log !== undefined && this.#compactor.mayCompact(log, mayDropTombstones);
   }
 
   /** Compacts a log, or returns undefined if `mayCompact` is false. Call for one log at a time. */
-  async compact(key: LogKey, request: CompactionRequest): Promise<CompactionReport | undefined> {
+  async compact(
+    key: TopicIdPartition,
+    request: CompactionRequest,
+  ): Promise<CompactionReport | undefined> {
     const log = this.#find(key);
     if (log === undefined || !this.#compactor.mayCompact(log, request.mayDropTombstones))
       return undefined;
@@ -219,7 +230,7 @@ export class LogDirectory {
     await this.#options.directory.markCleanShutdown(shutdown);
   }
 
-  #find(key: LogKey): PartitionLog | undefined {
+  #find(key: TopicIdPartition): PartitionLog | undefined {
     const name = logName(key);
     if (this.#isClosed || this.#removing.has(name)) return undefined;
     const known = this.#logs.get(name);
@@ -231,7 +242,7 @@ export class LogDirectory {
     return log;
   }
 
-  #register(key: LogKey, metadata: LogMetadata): PartitionLog {
+  #register(key: TopicIdPartition, metadata: LogMetadata): PartitionLog {
     const config = this.#options.configOf(key);
     const log = new PartitionLog(this.#context, key, metadata, config, (used) =>
       this.#checkpointer.add(used),
@@ -255,7 +266,7 @@ export class LogDirectory {
   }
 
   /** A new log would delete the files of a stray folder at its path, so move that away first. */
-  async #quarantineStray(key: LogKey): Promise<void> {
+  async #quarantineStray(key: TopicIdPartition): Promise<void> {
     const log = logName(key);
     const { fs, logger } = this.#context;
     if (!this.strays.includes(log)) return;
@@ -266,7 +277,7 @@ export class LogDirectory {
     logger.warn('log-quarantined', message, { log, path });
   }
 
-  async #abandon(keys: readonly LogKey[]): Promise<void> {
+  async #abandon(keys: readonly TopicIdPartition[]): Promise<void> {
     // Closing thousands of logs in one event-loop tick would cost the node its lease.
     for await (const key of inSlices(keys, this.#context.clock)) {
       const log = this.#logs.get(logName(key));
@@ -278,7 +289,7 @@ export class LogDirectory {
   }
 
   /** Makes the keys of removed logs reusable. A new log must not inherit their file handles. */
-  async #releaseKeys(keys: readonly LogKey[]): Promise<void> {
+  async #releaseKeys(keys: readonly TopicIdPartition[]): Promise<void> {
     const folders = new Set(keys.map((key) => logFolderPath(this.#context, key)));
     await this.#context.handles.invalidateFolders(folders);
     for (const key of keys) this.#removing.delete(logName(key));

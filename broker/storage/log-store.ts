@@ -7,13 +7,14 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction } from './core/transaction-index.ts';
 import type { IoWatchdog } from './flush/io-watchdog.ts';
-import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey, logName } from './log-key.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, logName } from './log-key.ts';
 import {
   type CleanerCheckpoint,
   decodeAbortedTransaction,
@@ -53,7 +54,7 @@ type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files';
 export class LogChanges {
   readonly list: KeyValueChange[] = [];
 
-  metadata(key: LogKey, metadata: LogMetadata): this {
+  metadata(key: TopicIdPartition, metadata: LogMetadata): this {
     this.list.push({
       table: metadataTable,
       key: encodeLogKey(key),
@@ -63,13 +64,13 @@ export class LogChanges {
   }
 
   /** Sets the active flag: the log may extend past its recovery point, so startup recovers it. */
-  markActive(key: LogKey): this {
+  markActive(key: TopicIdPartition): this {
     this.list.push({ table: activeTable, key: encodeLogKey(key), value: empty });
     return this;
   }
 
   /** Clears the active flag: the log ends at its recovery point. */
-  markIdle(key: LogKey): this {
+  markIdle(key: TopicIdPartition): this {
     this.list.push({ table: activeTable, key: encodeLogKey(key), value: undefined });
     return this;
   }
@@ -78,7 +79,7 @@ export class LogChanges {
    * Saves a producer snapshot and deletes the snapshots that end below `keepFrom`. Also saves the
    * aborts below it, which a replay from the snapshot would not find.
    */
-  producers(key: LogKey, snapshot: ProducerSnapshot, keepFrom: number): this {
+  producers(key: TopicIdPartition, snapshot: ProducerSnapshot, keepFrom: number): this {
     if (keepFrom > 0)
       this.list.push({
         table: producerTable,
@@ -98,14 +99,14 @@ export class LogChanges {
   }
 
   /** Deletes the producer snapshots and the aborted transactions that extend past `end`. */
-  truncateProducers(key: LogKey, end: number): this {
+  truncateProducers(key: TopicIdPartition, end: number): this {
     const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
     this.list.push({ table: producerTable, key: encodeLogKeyAt(key, end + 1), removeTo });
     return this.removeAborts(key, end, Number.MAX_SAFE_INTEGER);
   }
 
   /** Deletes the aborted transactions whose markers lie in [from, to). */
-  removeAborts(key: LogKey, from: number, to: number): this {
+  removeAborts(key: TopicIdPartition, from: number, to: number): this {
     this.list.push({
       table: abortedTable,
       key: encodeLogKeyAt(key, from),
@@ -115,14 +116,14 @@ export class LogChanges {
   }
 
   /** Saves the cleaner checkpoint. Undefined deletes it, which makes the whole log dirty. */
-  cleanerCheckpoint(key: LogKey, checkpoint: CleanerCheckpoint | undefined): this {
+  cleanerCheckpoint(key: TopicIdPartition, checkpoint: CleanerCheckpoint | undefined): this {
     const value = checkpoint === undefined ? undefined : encodeCleanerCheckpoint(checkpoint);
     this.list.push({ table: cleanerTable, key: encodeLogKey(key), value });
     return this;
   }
 
   /** Deletes everything that is saved about the log. */
-  remove(key: LogKey): this {
+  remove(key: TopicIdPartition): this {
     this.cleanerCheckpoint(key, undefined);
     this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
@@ -135,7 +136,7 @@ export class LogChanges {
   }
 
   /** Records whether the files of a deleted log still have to be removed. */
-  pendingRemoval(key: LogKey, isPending: boolean): this {
+  pendingRemoval(key: TopicIdPartition, isPending: boolean): this {
     this.list.push({
       table: removalTable,
       key: encodeLogKey(key),
@@ -178,26 +179,26 @@ export class LogStore {
   }
 
   /** Returns `'damaged'` if the metadata exists but is corrupt. */
-  metadata(key: LogKey): LogMetadata | undefined | 'damaged' {
+  metadata(key: TopicIdPartition): LogMetadata | undefined | 'damaged' {
     const value = this.#store.get(metadataTable, encodeLogKey(key));
     return value === undefined ? undefined : (decodeLogMetadata(value) ?? 'damaged');
   }
 
   /** Undefined if the log was never compacted or the checkpoint is corrupt. */
-  cleanerCheckpoint(key: LogKey): CleanerCheckpoint | undefined {
+  cleanerCheckpoint(key: TopicIdPartition): CleanerCheckpoint | undefined {
     const value = this.#store.get(cleanerTable, encodeLogKey(key));
     return value === undefined ? undefined : decodeCleanerCheckpoint(value);
   }
 
   /** Discards a checkpoint above the truncation point `end`, since new records there are dirty. */
-  truncateCleanerCheckpoint(changes: LogChanges, key: LogKey, end: number): void {
+  truncateCleanerCheckpoint(changes: LogChanges, key: TopicIdPartition, end: number): void {
     const checkpoint = this.cleanerCheckpoint(key);
     if (checkpoint !== undefined && checkpoint.cleanedTo > end)
       changes.cleanerCheckpoint(key, undefined);
   }
 
   /** Accounts for `bytes` deleted from the start of the log, which is the part cleaned first. */
-  subtractCleanBytes(changes: LogChanges, key: LogKey, bytes: number): void {
+  subtractCleanBytes(changes: LogChanges, key: TopicIdPartition, bytes: number): void {
     const checkpoint = this.cleanerCheckpoint(key);
     if (checkpoint === undefined || bytes === 0) return;
     const cleanBytes = Math.max(0, checkpoint.cleanBytes - bytes);
@@ -205,29 +206,29 @@ export class LogStore {
   }
 
   /** All logs, in key order. */
-  *keys(): Iterable<LogKey> {
+  *keys(): Iterable<TopicIdPartition> {
     for (const entry of this.#store.range(metadataTable, {})) yield decodeLogKey(entry.key);
   }
 
   /** The logs whose active flag is set. */
-  activeKeys(): LogKey[] {
+  activeKeys(): TopicIdPartition[] {
     return [...this.#store.range(activeTable, {})].map((entry) => decodeLogKey(entry.key));
   }
 
   /** Deleted logs whose files may still exist. */
-  pendingRemovals(): LogKey[] {
+  pendingRemovals(): TopicIdPartition[] {
     return [...this.#store.range(removalTable, {})].map((entry) => decodeLogKey(entry.key));
   }
 
   /** The logs whose metadata is corrupt. */
-  damagedKeys(): LogKey[] {
+  damagedKeys(): TopicIdPartition[] {
     return [...this.#store.range(metadataTable, {})]
       .filter(({ value }) => decodeLogMetadata(value) === undefined)
       .map(({ key }) => decodeLogKey(key));
   }
 
   /** The latest intact producer snapshot that ends at or below `end`. */
-  producersAt(key: LogKey, end: number): ProducerSnapshot | undefined {
+  producersAt(key: TopicIdPartition, end: number): ProducerSnapshot | undefined {
     // Try a point lookup first. An idle log has a snapshot at its end, thousands of logs may load
     // in one tick, and a range scan costs far more.
     const atEnd = this.#store.get(producerTable, encodeLogKeyAt(key, end));
@@ -242,7 +243,7 @@ export class LogStore {
   }
 
   /** The saved aborts whose markers lie in [from, to), in order. Throws if one is corrupt. */
-  *aborts(key: LogKey, from: number, to: number): Iterable<AbortedTransaction> {
+  *aborts(key: TopicIdPartition, from: number, to: number): Iterable<AbortedTransaction> {
     if (from >= to) return;
     const range = { from: encodeLogKeyAt(key, from), to: encodeLogKeyAt(key, to) };
     for (const { value } of this.#store.range(abortedTable, range)) {
@@ -257,7 +258,7 @@ export class LogStore {
   }
 
   /** The end offsets of a log's producer snapshots, ascending. */
-  snapshotEnds(key: LogKey): number[] {
+  snapshotEnds(key: TopicIdPartition): number[] {
     const to = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
     const range = { from: encodeLogKeyAt(key, 0), to };
     return [...this.#store.range(producerTable, range)].map(
@@ -266,7 +267,7 @@ export class LogStore {
   }
 
   /** The highest snapshot end at or below `limit`, or 0 if there is none. */
-  latestSnapshotEnd(key: LogKey, limit: number): number {
+  latestSnapshotEnd(key: TopicIdPartition, limit: number): number {
     return this.snapshotEnds(key).findLast((end) => end <= limit) ?? 0;
   }
 
@@ -274,7 +275,7 @@ export class LogStore {
    * The offset below which segment files may be deleted. They must lie below the log start offset,
    * and a snapshot at or below the high watermark must cover their producers (rule B6.4).
    */
-  removableTo(key: LogKey, logStartOffset: Offset, highWatermark: Offset): Offset {
+  removableTo(key: TopicIdPartition, logStartOffset: Offset, highWatermark: Offset): Offset {
     if (logStartOffset === 0) return logStartOffset;
     return offset(Math.min(logStartOffset, this.latestSnapshotEnd(key, highWatermark)));
   }

@@ -1,12 +1,8 @@
 /** Helpers that query a running cluster, or poll it until it reaches an expected state. */
 import type { Client, PartitionInfo } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import type { FoundRecord } from './history.ts';
-
-export interface PartitionRef {
-  readonly topic: string;
-  readonly partition: number;
-}
 
 /** Polls `read` until its result passes `isDone`. A timeout error includes the last result. */
 export async function until<Result>(
@@ -35,7 +31,7 @@ export async function until<Result>(
   );
 }
 
-export async function partitionInfo(client: Client, ref: PartitionRef): Promise<PartitionInfo> {
+export async function partitionInfo(client: Client, ref: TopicPartition): Promise<PartitionInfo> {
   const { partitions } = await client.admin.describeTopic(ref.topic, { timeoutMs: 1_000 });
   const info = partitions.find((candidate) => candidate.partition === ref.partition);
   if (info === undefined)
@@ -49,7 +45,7 @@ export async function partitionInfo(client: Client, ref: PartitionRef): Promise<
 /** Waits for the partition to have a leader and an ISR of this size. Returns the leader's ID. */
 export async function waitForLeader(
   client: Client,
-  ref: PartitionRef,
+  ref: TopicPartition,
   isrSize: number,
 ): Promise<number> {
   const info = await until(
@@ -63,7 +59,7 @@ export async function waitForLeader(
 /** Reads a replica (by default the leader) up to the leader's current high watermark. */
 export async function readReplica(
   client: Client,
-  ref: PartitionRef,
+  ref: TopicPartition,
   node?: number,
 ): Promise<FoundRecord[]> {
   const records: FoundRecord[] = [];

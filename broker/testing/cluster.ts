@@ -14,7 +14,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
-import { createFaultyMachine, type FaultInjector } from './faults/faulty-machine.ts';
+import { createFaultyRuntime, type FaultInjector } from './faults/faulty-runtime.ts';
 
 export interface ClusterOptions {
   /**
@@ -258,8 +258,8 @@ export class Cluster implements AsyncDisposable {
       ...Object.fromEntries(devSettings(this.#layout, node)),
       ...this.#options.settings,
     });
-    const { machine, faults } = createFaultyMachine(config);
-    const running = await startNode(config, machine, this.#stop.signal);
+    const { runtime, faults } = createFaultyRuntime(config);
+    const running = await startNode(config, runtime, this.#stop.signal);
     this.#nodes.set(node.id, { node: running, faults, outages: new Set() });
     void running.failed.then((cause) =>
       this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),

@@ -3,8 +3,8 @@
  * nothing is forgotten in a crash or an outage (L13).
  */
 import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
-import type { LogKey } from '../storage/log-key.ts';
 import { markDeleted } from './core/manifest.ts';
 import { isTopicDeleted } from './core/tiering-policy.ts';
 import { listManifests } from './partition-bucket.ts';
@@ -16,13 +16,13 @@ const gracePeriodsPerListing = 12;
 /** On a leader: removes expired objects, and those of failed uploads. */
 export class OrphanCleaner {
   readonly #context: TieringContext;
-  readonly #key: LogKey;
+  readonly #key: TopicIdPartition;
   /** The manifest whose orphans are removed once its grace period has passed. */
   #pending: { readonly manifest: Manifest; readonly dueMs: number } | undefined;
   #nextListingMs = 0;
   #isRemoving = false;
 
-  constructor(context: TieringContext, key: LogKey) {
+  constructor(context: TieringContext, key: TopicIdPartition) {
     this.#context = context;
     this.#key = key;
   }
@@ -76,7 +76,7 @@ export async function cleanDeletedTopics(
     );
 }
 
-async function cleanIfDeleted(context: TieringContext, key: LogKey): Promise<void> {
+async function cleanIfDeleted(context: TieringContext, key: TopicIdPartition): Promise<void> {
   const { options, limits, logger, clock } = context;
   const bucket = context.bucket(key);
   const stored = await bucket.readManifest();

@@ -10,13 +10,13 @@ import type {
   ObjectIndex,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isUuid, type TopicId, topicId } from '../../proto/model/ids.ts';
+import { isUuid, type TopicId, type TopicIdPartition, topicId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import type { ProducerSnapshot } from '../storage/core/producer-state.ts';
-import { type LogKey, parseLogName } from '../storage/log-key.ts';
+import { parseLogName } from '../storage/log-key.ts';
 import { decodeProducers } from '../storage/log-metadata.ts';
 import {
   type BlockBatches,
@@ -48,7 +48,7 @@ const concurrentRemovals = 8;
 export async function* listManifests(
   store: ObjectStore,
   includes: (topic: TopicId) => boolean = () => true,
-): AsyncGenerator<LogKey> {
+): AsyncGenerator<TopicIdPartition> {
   for (const name of await store.folders(manifestFolder)) {
     if (!isUuid(name) || !includes(topicId(name))) continue;
     const folder = `${manifestFolder}${name}/`;
@@ -64,7 +64,7 @@ export class PartitionBucket {
   readonly #store: ObjectStore;
   readonly #folder: string;
 
-  constructor(store: ObjectStore, key: LogKey) {
+  constructor(store: ObjectStore, key: TopicIdPartition) {
     this.#store = store;
     this.manifestKey = `${manifestFolder}${key.topicId}/${key.partition}`;
     this.#folder = `data/${key.topicId}/${key.partition}/`;

@@ -8,13 +8,13 @@ import type {
   Manifest,
   ObjectIndex,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, batchHeaders } from '../../proto/records/batch-header.ts';
 import type { ReadRange } from '../replication/remote-tier.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
-import type { LogKey } from '../storage/log-key.ts';
 import { type BlockBatches, selectBatches } from './bucket-format.ts';
 import { extentAt } from './core/manifest.ts';
 import { type Download, whenDownloaded } from './download-cache.ts';
@@ -31,10 +31,10 @@ const readAheadBlocks = 6;
 
 export class RemoteReader {
   readonly #context: TieringContext;
-  readonly #key: LogKey;
+  readonly #key: TopicIdPartition;
   readonly #bucket: PartitionBucket;
 
-  constructor(context: TieringContext, key: LogKey) {
+  constructor(context: TieringContext, key: TopicIdPartition) {
     this.#context = context;
     this.#key = key;
     this.#bucket = context.bucket(key);

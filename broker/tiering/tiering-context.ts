@@ -2,14 +2,13 @@
 import type { Extent, ObjectIndex } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
+import type { ClusterId, NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { type ObjectStore, ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
-import type { LogKey } from '../storage/log-key.ts';
 import type { BlockBatches } from './bucket-format.ts';
 import { requireMarker } from './bucket-marker.ts';
 import { DownloadCache } from './download-cache.ts';
@@ -108,12 +107,12 @@ export class TieringContext {
     );
   }
 
-  bucket(key: LogKey): PartitionBucket {
+  bucket(key: TopicIdPartition): PartitionBucket {
     return new PartitionBucket(this.store, key);
   }
 
   /** Resolves to undefined only if the cluster's own bucket holds nothing of the partition. */
-  async readManifest(key: LogKey): Promise<StoredManifest | undefined> {
+  async readManifest(key: TopicIdPartition): Promise<StoredManifest | undefined> {
     const stored = await this.bucket(key).readManifest();
     if (stored === undefined) await requireMarker(this.store, this.clusterId);
     return stored;
@@ -131,7 +130,7 @@ export class TieringContext {
   }
 
   /** Logs and counts a failure, and returns the error that clients should see. */
-  report(operation: RemoteOperation, caught: unknown, key?: LogKey): HighwaterError {
+  report(operation: RemoteOperation, caught: unknown, key?: TopicIdPartition): HighwaterError {
     const error =
       caught instanceof ObjectStoreError
         ? new HighwaterError('REMOTE_STORAGE_UNAVAILABLE', caught.message, { cause: caught })

@@ -1,3 +1,4 @@
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
 import {
@@ -28,7 +29,6 @@ import {
   type LeavingProgress,
   listLaggingReplicas,
   listReassignments,
-  type PartitionRef,
   type ReassignmentInfo,
   type RemovalProgress,
 } from './reassignments.ts';
@@ -111,7 +111,7 @@ export interface Admin extends QueueAdmin {
    * @returns A lower bound on the log start offset that holds for any such replica.
    */
   deleteRecords(
-    target: PartitionRef & { readonly before: bigint },
+    target: TopicPartition & { readonly before: bigint },
     limits?: CallLimits,
   ): Promise<{ readonly logStartOffset: bigint }>;
   /** Returns the brokers, voters and partition health, as known to the responding broker. */
@@ -146,7 +146,7 @@ export interface Admin extends QueueAdmin {
    * Requests a leadership transfer, or elects a leader for a leaderless partition. A transfer may
    * complete after this resolves. Use `dryRun` to preview the data loss of an unclean election.
    */
-  elect(target: PartitionRef, options?: ElectOptions): Promise<ElectionInfo>;
+  elect(target: TopicPartition, options?: ElectOptions): Promise<ElectionInfo>;
   /**
    * Starts reassigning a partition. Follow the progress with {@link Admin.reassignments}.
    *
@@ -154,7 +154,7 @@ export interface Admin extends QueueAdmin {
    * reassignment in progress.
    */
   reassign(
-    target: PartitionRef,
+    target: TopicPartition,
     replicas: readonly number[],
     options?: ReassignOptions,
   ): Promise<void>;

@@ -4,6 +4,7 @@ import {
   adminService,
   type DescribeClusterResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import {
@@ -18,7 +19,6 @@ import {
   type DrainProgress,
   fetchView,
   findFullDisks,
-  type PartitionRef,
   type RemovalProgress,
 } from './reassignments.ts';
 
@@ -223,7 +223,7 @@ export class ClusterAdmin {
     };
   }
 
-  async elect(target: PartitionRef, options: ElectOptions = {}): Promise<ElectionInfo> {
+  async elect(target: TopicPartition, options: ElectOptions = {}): Promise<ElectionInfo> {
     rejectUnknownOptions(options, electOptionNames, 'elect');
     const request = {
       requestId: this.#calls.requestId(),
@@ -252,7 +252,7 @@ export class ClusterAdmin {
   }
 
   async reassign(
-    target: PartitionRef,
+    target: TopicPartition,
     replicas: readonly number[],
     options: ReassignOptions = {},
   ): Promise<void> {

@@ -6,7 +6,7 @@
 
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { addressOf, type ClusterView, type TopicView } from '../metadata/cluster-view.ts';
 import { validateNodeId } from '../validation.ts';
@@ -24,14 +24,6 @@ import {
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
-
-/** Identifies a partition. */
-export interface PartitionRef {
-  /** Topic name. */
-  readonly topic: string;
-  /** Partition number, starting at 0. */
-  readonly partition: number;
-}
 
 /** The progress of {@link Admin.drain}. */
 export interface DrainProgress {
@@ -56,7 +48,7 @@ export interface LeavingProgress extends DrainProgress, RemovalProgress {
 }
 
 /** A reassignment in progress. */
-export interface ReassignmentInfo extends PartitionRef {
+export interface ReassignmentInfo extends TopicPartition {
   /** The target replicas, preferred leader first. */
   readonly replicas: readonly number[];
   /** Fenced nodes that block the reassignment. */
@@ -72,7 +64,7 @@ export interface ReassignmentInfo extends PartitionRef {
 }
 
 /** A replica that is not in its partition's ISR. */
-export interface LaggingReplica extends PartitionRef {
+export interface LaggingReplica extends TopicPartition {
   /** The node that the replica copies from. Without one, it cannot catch up. */
   readonly leader: number | undefined;
 }

@@ -3,7 +3,7 @@ import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { isUnderReplicated, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicId } from '../../proto/model/ids.ts';
+import type { TopicId, TopicPartition } from '../../proto/model/ids.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -317,7 +317,7 @@ export class TopicAdmin {
 
   /** Checks that the partition exists, refreshing the metadata in case it was just created. */
   async #resolveTopicId(
-    { topic: name, partition }: { readonly topic: string; readonly partition: number },
+    { topic: name, partition }: TopicPartition,
     limits?: CallLimits,
   ): Promise<TopicId> {
     const find = (): TopicView | undefined => this.#metadata.view.topicsByName.get(name);

@@ -2,7 +2,7 @@ import {
   type TransactionDescription,
   transactionService,
 } from '../../proto/generated/highwater/v1/transaction.ts';
-import { partitionNumber } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { CoordinatorClient } from '../connection/coordinator-client.ts';
 import { transactionCoordinatorClient } from '../producer/transaction-manager.ts';
@@ -38,7 +38,7 @@ export interface TransactionSummary {
 /** A transaction with its participants, which are listed only until it has finished. */
 export interface TransactionInfo extends TransactionSummary {
   /** The partitions that it writes to. */
-  readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
+  readonly partitions: readonly TopicPartition[];
   /** The groups whose offsets it commits. */
   readonly groups: readonly string[];
 }

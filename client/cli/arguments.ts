@@ -1,8 +1,8 @@
 /** Parses command-line arguments and their values. Anything ambiguous is a `UsageError`. */
 import { parseArgs } from 'node:util';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
-import type { PartitionRef } from '../admin/reassignments.ts';
 import type { ReadStart } from '../reader/reader-options.ts';
 import {
   type Command,
@@ -156,7 +156,7 @@ export function nodeArgument(context: CommandContext): number {
 }
 
 /** Parses the first positional argument as `topic/partition`. */
-export function partitionArgument(context: CommandContext): PartitionRef {
+export function partitionArgument(context: CommandContext): TopicPartition {
   const [arg = ''] = context.positionals;
   const separator = arg.lastIndexOf('/');
   if (separator < 1) throw new UsageError(`${JSON.stringify(arg)}: expected topic/partition`);

@@ -29,7 +29,7 @@ export interface CommandHost {
   /** Whether stdin and stderr are terminals. */
   readonly isInteractive?: boolean;
   /** Replaces the real clock and network, for example in a simulation. */
-  readonly machine?: ClientRuntime;
+  readonly runtime?: ClientRuntime;
   readonly signal: AbortSignal;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Reads the package version. Called only for `--version`. */
@@ -154,7 +154,7 @@ async function parseAndRun(
     environment: host.environment,
     isInteractive: host.isInteractive === true,
     ...(host.stdin === undefined ? {} : { stdin: host.stdin }),
-    ...(host.machine === undefined ? {} : { machine: host.machine }),
+    ...(host.runtime === undefined ? {} : { runtime: host.runtime }),
   });
 }
 

@@ -55,7 +55,7 @@ export interface CommandContext {
   /** Whether a person at a terminal can answer a prompt. */
   readonly isInteractive?: boolean;
   /** Replaces the real clock and network, for example in a simulation. */
-  readonly machine?: ClientRuntime;
+  readonly runtime?: ClientRuntime;
   /** Aborted by SIGINT and SIGTERM. */
   readonly signal: AbortSignal;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -84,6 +84,6 @@ export const exitCodes = {
 } as const;
 
 /** Returns the injected clock, or the real one. */
-export function commandClock({ machine }: Pick<CommandContext, 'machine'>): Clock {
-  return machine?.clock ?? nodeClock;
+export function commandClock({ runtime }: Pick<CommandContext, 'runtime'>): Clock {
+  return runtime?.clock ?? nodeClock;
 }

@@ -88,9 +88,9 @@ export async function withClient<Result>(
     connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
     ...(await loadCredentials({ ...context, environment })),
   };
-  const client = await (context.machine === undefined
+  const client = await (context.runtime === undefined
     ? connect({ ...options, logger: warningLogger(context), ...(tls === undefined ? {} : { tls }) })
-    : openClient(context.machine, options));
+    : openClient(context.runtime, options));
   const clock = commandClock(context);
   const quorumCheck = clock.after(
     quorumCheckDelayMs,

@@ -1,5 +1,6 @@
 /** Consumer options and events, with the options' defaults and validation. */
 import type { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Isolation, isolations } from '../reader/reader-options.ts';
 import { preview } from '../typed/codecs.ts';
@@ -121,14 +122,6 @@ export interface ConsumerOptions<T extends string | Topic = string> {
   readonly onEvent?: (event: ConsumerEvent) => unknown;
   /** Closes the consumer, and makes its loop or `run` throw `CANCELLED`. */
   readonly signal?: AbortSignal;
-}
-
-/** One partition of one topic. */
-export interface TopicPartition {
-  /** The topic name. */
-  readonly topic: string;
-  /** The partition number. */
-  readonly partition: number;
 }
 
 /** An event passed to {@link ConsumerOptions.onEvent}. */

@@ -1,7 +1,7 @@
 /** The consumer's public API. `ConsumerPipeline` holds the components behind it. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicId } from '../../proto/model/ids.ts';
+import type { TopicId, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -13,7 +13,7 @@ import { type Topic, TypedRecord } from '../typed/topic.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
 import { abortError, sleep } from '../waiting.ts';
 import { ConsumerIterators } from './consumer-iterators.ts';
-import { type ConsumerOptions, consumerSettings, type TopicPartition } from './consumer-options.ts';
+import { type ConsumerOptions, consumerSettings } from './consumer-options.ts';
 import { ConsumerPipeline } from './consumer-pipeline.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
 import { type RecordHandler, type Run, type RunOptions, runHandlers } from './handler-runner.ts';

@@ -2,13 +2,12 @@
  * The state of one partition for as long as this member owns it: its read position, the records in
  * flight and its committed offset. Each new assignment of the partition gets a new instance.
  */
-import { partitionNumber } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { partitionKey, type TopicView } from '../metadata/cluster-view.ts';
 import { type EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
 import { PartitionCursor, type ReadPosition } from '../reader/partition-cursor.ts';
-import type { TopicPartition } from './consumer-options.ts';
 import { decodeFinished, encodeFinished } from './core/finished-records.ts';
 import { type HandledUpTo, OffsetTracker } from './core/offset-tracker.ts';
 

@@ -11,7 +11,7 @@ import type {
   Topic,
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber, TopicId, TopicPartition } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 
 /** One topic as the client sees it. */
@@ -109,10 +109,7 @@ export function partitionKey(topicId: TopicId, partition: number): string {
 }
 
 /** Formats a partition as `orders/3`. */
-export function formatPartition(ref: {
-  readonly topic: string;
-  readonly partition: number;
-}): string {
+export function formatPartition(ref: TopicPartition): string {
   return `${ref.topic}/${ref.partition}`;
 }
 

@@ -4,12 +4,11 @@
  */
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
-import type { PartitionNumber } from '../../proto/model/ids.ts';
+import type { PartitionNumber, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
 import type { CallLimits } from '../admin/admin-calls.ts';
 import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
-import type { PartitionRef } from '../admin/reassignments.ts';
 import type { ClientContext } from '../client-context.ts';
 import {
   fetchCommittedOffsets,
@@ -53,7 +52,7 @@ export interface RedriveResult {
 interface RedrivenQueue {
   readonly name: string;
   readonly settings: QueueSettings;
-  readonly partitions: readonly PartitionRef[];
+  readonly partitions: readonly TopicPartition[];
 }
 
 interface RedriveTask {
@@ -124,7 +123,7 @@ class Redrive {
   readonly #context: ClientContext;
   readonly #task: RedriveTask;
   /** Whoever can write dead letters can forge their origin, so only these partitions are written. */
-  readonly #origins: ReadonlyMap<string, PartitionRef>;
+  readonly #origins: ReadonlyMap<string, TopicPartition>;
   readonly #result = { redriven: 0, skipped: 0 };
 
   constructor(context: ClientContext, task: RedriveTask) {

@@ -49,7 +49,7 @@ export interface ControlServiceOptions {
   /** Returned to nodes that have no cluster yet, so that they join instead of bootstrapping one. */
   readonly identity: { readonly clusterId: ClusterId; readonly storageId: StorageId };
   readonly quorum: Quorum;
-  readonly machine: MetadataStateMachine;
+  readonly stateMachine: MetadataStateMachine;
   readonly queue: DecisionQueue;
   readonly monitor: ClusterMonitor;
   readonly clock: Clock;
@@ -115,11 +115,11 @@ function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
 
 /** Returns the latest committed revision by a linearizable read (rule B4.14). */
 async function readCommitted(
-  { quorum, machine, electionMs }: ControlServiceOptions,
+  { quorum, stateMachine, electionMs }: ControlServiceOptions,
   withVoters: boolean,
 ) {
   await quorum.readIndex();
-  const { revision } = machine.image;
+  const { revision } = stateMachine.image;
   if (!withVoters) return { revision, responsive: [], unresponsive: [] };
   const { status } = quorum;
   const unresponsive = unresponsiveVoters(status, electionMs);
@@ -148,12 +148,12 @@ async function heartbeat(
   options: ControlServiceOptions,
   request: HeartbeatRequest,
 ): Promise<HeartbeatResponse> {
-  const { quorum, machine, queue, monitor, clock, sessionMs, electionMs } = options;
+  const { quorum, stateMachine, queue, monitor, clock, sessionMs, electionMs } = options;
   const { nodeId } = request;
   monitor.recordContact(nodeId, request.brokerEpoch, request.diskFull);
   const { isActive, term } = quorum.status;
   const wallMs = Math.max(0, clock.wall());
-  const common = { sessionMs, revision: machine.image.revision, term, wallMs };
+  const common = { sessionMs, revision: stateMachine.image.revision, term, wallMs };
   if (!isActive) {
     return {
       ...common,

@@ -36,18 +36,18 @@ const snapshotFrameBytes = 256 * 1024;
 const maxChangesAtStartup = 1_000;
 
 export class MetadataPublisher implements MetadataWatcher {
-  readonly #machine: MetadataStateMachine;
+  readonly #stateMachine: MetadataStateMachine;
   readonly #logger: Logger;
   readonly #subscribers = new Set<Subscriber>();
   readonly #historyBytes: number | undefined;
   #history: ChangeHistory;
 
-  constructor(machine: MetadataStateMachine, logger: Logger, historyBytes?: number) {
-    this.#machine = machine;
+  constructor(stateMachine: MetadataStateMachine, logger: Logger, historyBytes?: number) {
+    this.#stateMachine = stateMachine;
     this.#logger = logger;
     this.#historyBytes = historyBytes;
     this.#history = new ChangeHistory(revision(0), historyBytes);
-    machine.watch(this);
+    stateMachine.watch(this);
   }
 
   /** Accepts subscriptions on `endpoint`. */
@@ -106,7 +106,7 @@ export class MetadataPublisher implements MetadataWatcher {
   }
 
   #publish(subscriber: Subscriber): void {
-    const { image } = this.#machine;
+    const { image } = this.#stateMachine;
     if (subscriber.snapshot !== undefined) sendSnapshot(subscriber, subscriber.snapshot);
     if (
       subscriber.position === undefined ||

@@ -23,7 +23,7 @@ import { type ConnectedNodes, callController } from './connections.ts';
 export interface ReachabilityMonitorOptions {
   readonly nodeId: NodeId;
   readonly quorum: Quorum;
-  readonly machine: MetadataStateMachine;
+  readonly stateMachine: MetadataStateMachine;
   readonly connectedNodes: ConnectedNodes;
   readonly journal: EventJournal;
   readonly endpoint: LinkEndpoint;
@@ -55,16 +55,16 @@ export class ReachabilityMonitor {
   }
 
   async #check(): Promise<void> {
-    const { quorum, machine, connectedNodes, clock } = this.#options;
+    const { quorum, stateMachine, connectedNodes, clock } = this.#options;
     const isDue =
-      quorum.isActive && missingBrokers(machine.image, connectedNodes.nodeIds).length > 0;
+      quorum.isActive && missingBrokers(stateMachine.image, connectedNodes.nodeIds).length > 0;
     const responses = isDue ? await this.#queryStandbys() : [];
     if (this.#isClosed) return;
     const reach = {
       own: connectedNodes.nodeIds,
       standbys: new Map(quorum.isActive ? responses : []),
     };
-    const better = checkReachability(this.#state, machine.image, reach, clock.now());
+    const better = checkReachability(this.#state, stateMachine.image, reach, clock.now());
     if (better !== undefined) this.#transferLeadership(better);
     this.start();
   }
@@ -90,14 +90,14 @@ export class ReachabilityMonitor {
   }
 
   #transferLeadership({ standby, gained }: BetterStandby): void {
-    const { nodeId, quorum, journal, machine, logger } = this.#options;
+    const { nodeId, quorum, journal, stateMachine, logger } = this.#options;
     const event = {
       kind: 'controller-cut-off',
       subject: `controller ${nodeId}`,
       reason: `some brokers can reach controller ${standby} but not this controller; transferring quorum leadership`,
       evidence: { brokers: gained.join(','), successor: standby },
     } as const;
-    journal.add([event], machine.image.revision);
+    journal.add([event], stateMachine.image.revision);
     quorum.transferTo(standby).catch((caught: unknown) => {
       const { code, message } = HighwaterError.from(caught);
       const text =

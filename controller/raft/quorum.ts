@@ -35,7 +35,7 @@ export interface QuorumOptions {
   readonly self: VoterId;
   readonly store: QuorumStore;
   readonly transport: QuorumTransport;
-  readonly machine: QuorumStateMachine;
+  readonly stateMachine: QuorumStateMachine;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -61,7 +61,7 @@ export class Quorum {
   readonly #options: QuorumOptions;
   readonly #events: QuorumEventLog;
   readonly #requests = new PendingRequests();
-  readonly #machine: StateMachineDriver;
+  readonly #stateMachine: StateMachineDriver;
   readonly #spaceGuard: SnapshotSpaceGuard;
   readonly #watchers = new Set<(status: QuorumStatus) => void>();
   #state: RaftState;
@@ -83,7 +83,7 @@ export class Quorum {
       now: clock.now(),
       random: this.#randomFraction(),
     });
-    this.#machine = new StateMachineDriver(options.machine, options.snapshotEveryBytes);
+    this.#stateMachine = new StateMachineDriver(options.stateMachine, options.snapshotEveryBytes);
     this.#spaceGuard = new SnapshotSpaceGuard(options);
     this.#timer = new DeadlineTimer(clock, () => this.#onTimer());
   }
@@ -91,7 +91,7 @@ export class Quorum {
   /** Restores the state machine from the snapshot and connects to the other voters. */
   start(): void {
     const { transport, store } = this.#options;
-    if (store.loaded.snapshot !== undefined) this.#machine.restore(store.loaded.snapshot);
+    if (store.loaded.snapshot !== undefined) this.#stateMachine.restore(store.loaded.snapshot);
     transport.start({
       onMessage: (message, done) => this.#enqueueIfSpace({ kind: 'message', message }, done),
       onPeerLost: (peer) => this.#enqueue({ kind: 'peer-lost', peer }),
@@ -103,11 +103,11 @@ export class Quorum {
 
   /** The same as `status.isActive`, without building a status object. */
   get isActive(): boolean {
-    return isActive(this.#state, this.#machine.appliedIndex);
+    return isActive(this.#state, this.#stateMachine.appliedIndex);
   }
 
   get status(): QuorumStatus {
-    return buildStatus(this.#state, this.#options.clock.now(), this.#machine.appliedIndex);
+    return buildStatus(this.#state, this.#options.clock.now(), this.#stateMachine.appliedIndex);
   }
 
   /** The core's immutable state. Each step replaces it. */
@@ -226,7 +226,7 @@ export class Quorum {
     this.#send(late);
     for (const effect of applies) this.#apply(effect);
     for (const { done } of taken) done?.();
-    this.#requests.onApplied(this.#machine.appliedIndex);
+    this.#requests.onApplied(this.#stateMachine.appliedIndex);
     this.#maybeSnapshot();
     this.#notifyWatchers(before);
   }
@@ -238,21 +238,21 @@ export class Quorum {
   #apply(effect: ApplyEffect): void {
     switch (effect.kind) {
       case 'restore':
-        this.#machine.restore(effect.snapshot);
+        this.#stateMachine.restore(effect.snapshot);
         return;
       case 'committed':
-        this.#machine.apply(effect.entries);
-        this.#requests.onApplied(this.#machine.appliedIndex);
+        this.#stateMachine.apply(effect.entries);
+        this.#requests.onApplied(this.#stateMachine.appliedIndex);
         return;
       case 'proposed':
         this.#requests.awaitIndex(effect.id, effect.index);
         return;
       case 'read-ready':
         for (const id of effect.ids) this.#requests.awaitIndex(id, effect.index);
-        this.#requests.onApplied(this.#machine.appliedIndex);
+        this.#requests.onApplied(this.#stateMachine.appliedIndex);
         return;
       case 'done':
-        this.#requests.resolve(effect.id, this.#machine.appliedIndex);
+        this.#requests.resolve(effect.id, this.#stateMachine.appliedIndex);
         return;
       case 'rejected':
         this.#requests.reject(effect.id, new HighwaterError(effect.code, effect.reason));
@@ -266,7 +266,7 @@ export class Quorum {
   }
 
   #maybeSnapshot(): void {
-    const taken = this.#machine.maybeSnapshot();
+    const taken = this.#stateMachine.maybeSnapshot();
     if (taken !== undefined) this.#enqueueIfSpace({ kind: 'snapshot-taken', ...taken });
   }
 

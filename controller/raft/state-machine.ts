@@ -28,7 +28,7 @@ const maxEntriesPerSnapshot = 20_000;
 const minEntriesForEarlySnapshot = 1_000;
 
 export class StateMachineDriver {
-  readonly #machine: QuorumStateMachine;
+  readonly #stateMachine: QuorumStateMachine;
   readonly #snapshotEveryBytes: number;
   #appliedIndex = logIndex(0);
   /** Bytes applied since the last snapshot. */
@@ -37,8 +37,8 @@ export class StateMachineDriver {
   #snapshotBytes = 0;
   #endsWithCommand = false;
 
-  constructor(machine: QuorumStateMachine, snapshotEveryBytes: number) {
-    this.#machine = machine;
+  constructor(stateMachine: QuorumStateMachine, snapshotEveryBytes: number) {
+    this.#stateMachine = stateMachine;
     this.#snapshotEveryBytes = snapshotEveryBytes;
   }
 
@@ -47,7 +47,7 @@ export class StateMachineDriver {
   }
 
   restore({ data, index }: Snapshot): void {
-    this.#machine.restore(data, index);
+    this.#stateMachine.restore(data, index);
     this.#appliedIndex = index;
     this.#resetCounters(data);
   }
@@ -59,7 +59,7 @@ export class StateMachineDriver {
       entries[0]?.index === this.#appliedIndex + 1,
       'Raft entries must be applied in order, exactly once',
     );
-    this.#machine.apply(entries);
+    this.#stateMachine.apply(entries);
     this.#appliedIndex = last.index;
     this.#endsWithCommand = last.body.kind === 'command';
     for (const entry of entries) this.#bytes += entryBytes(entry);
@@ -72,7 +72,7 @@ export class StateMachineDriver {
    */
   maybeSnapshot(): TakenSnapshot | undefined {
     if (!this.#isDue || !this.#endsWithCommand) return undefined;
-    const data = this.#machine.snapshot();
+    const data = this.#stateMachine.snapshot();
     this.#resetCounters(data);
     return { index: this.#appliedIndex, data, checksum: crc32c(data) };
   }

@@ -43,7 +43,7 @@ import type {
 } from './metadata-state-machine.ts';
 
 export interface ClusterMonitorOptions {
-  readonly machine: MetadataStateMachine;
+  readonly stateMachine: MetadataStateMachine;
   readonly queue: DecisionQueue;
   readonly isActive: () => boolean;
   readonly clock: Clock;
@@ -79,7 +79,7 @@ export class ClusterMonitor implements MetadataWatcher {
 
   constructor(options: ClusterMonitorOptions) {
     this.#options = options;
-    this.#image = options.machine.image;
+    this.#image = options.stateMachine.image;
     this.#sessionClockAdvancedAtMs = options.clock.now();
     this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
     const { sessionMs, fenceBatchSize = defaultMaintenanceOptions.fenceBatchSize } = options;
@@ -89,7 +89,7 @@ export class ClusterMonitor implements MetadataWatcher {
       sessionMs,
       fenceBatchSize,
     });
-    options.machine.watch(this);
+    options.stateMachine.watch(this);
   }
 
   start(): void {

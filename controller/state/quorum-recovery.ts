@@ -65,10 +65,10 @@ export function inspectControllerStore(store: KeyValueStore): ControllerStoreSum
       'this data directory has never belonged to a controller quorum',
     );
   const { snapshot, entries, base, hard } = loaded;
-  const machine = new MetadataStateMachine(silentLogger);
-  if (snapshot !== undefined) machine.restore(snapshot.data, snapshot.index);
+  const stateMachine = new MetadataStateMachine(silentLogger);
+  if (snapshot !== undefined) stateMachine.restore(snapshot.data, snapshot.index);
   const after = entries.filter(({ index }) => index > (snapshot?.index ?? 0));
-  machine.apply(after);
+  stateMachine.apply(after);
   const configured = entries.findLast(({ body }) => body.kind === 'config')?.body;
   const last = entries.at(-1) ?? snapshot ?? base;
   return {
@@ -78,7 +78,7 @@ export function inspectControllerStore(store: KeyValueStore): ControllerStoreSum
     // Use the durable marker, since an earlier start may already have truncated the damage.
     damagedFrom: hard.damage === undefined ? undefined : logIndex(last.index + 1),
     voters: configured?.kind === 'config' ? configured.voters : (snapshot?.voters ?? []),
-    image: machine.image,
+    image: stateMachine.image,
   };
 }
 

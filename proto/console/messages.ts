@@ -7,6 +7,7 @@
  * - A row replaces the previous row for the same topic, partition or replica.
  */
 import type { Acl } from '../model/acls.ts';
+import type { TopicPartition } from '../model/ids.ts';
 import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 
@@ -345,7 +346,7 @@ export interface TransactionsResponse {
 
 /** The response of `/api/transaction`. */
 export interface TransactionView extends TransactionRow {
-  readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
+  readonly partitions: readonly TopicPartition[];
   readonly groups: readonly string[];
 }
 
@@ -379,10 +380,7 @@ export interface QueueView extends JobCountsView {
     readonly clientHost: string;
     readonly assigned: readonly string[];
   }[];
-  readonly partitions: readonly (JobCountsView & {
-    readonly topic: string;
-    readonly partition: number;
-  })[];
+  readonly partitions: readonly (JobCountsView & TopicPartition)[];
 }
 
 /** The response of `/api/actions/redrive-queue`. */

@@ -30,6 +30,31 @@ export type IncarnationId = BrandedString<'IncarnationId'>;
  */
 export type ProducerId = BrandedNumber<'ProducerId'>;
 
+/** Identifies a partition by the name of its topic. */
+export interface TopicPartition {
+  /** The topic name. */
+  readonly topic: string;
+  /** The partition number, starting at 0. */
+  readonly partition: number;
+}
+
+/** Identifies a partition by the ID of its topic, and so never matches a recreated topic. */
+export interface TopicIdPartition {
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+}
+
+/** Identifies a topic as a request does: by `topicId`, or by its name if the ID is empty. */
+export interface TopicRef {
+  readonly topicId: TopicId;
+  readonly topic: string;
+}
+
+/** Identifies a partition by either the ID or the name of its topic. */
+export interface PartitionRef extends TopicRef {
+  readonly partition: PartitionNumber;
+}
+
 const uuidPattern = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 
 /** IDs are always written as lower-case UUIDs. */

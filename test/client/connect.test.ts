@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createNodeMachine } from '../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
+import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
 import { type ConnectOptions, connect } from '../../client/connect.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
@@ -101,8 +101,8 @@ describe('connect with a TLS callback', () => {
       'tls-key': path('both-uses.key'),
       'tls-ca': path('uses-authority'),
     });
-    const machine = { ...createNodeMachine(settings), logger: silentLogger };
-    node = await startNode(settings, machine, new AbortController().signal);
+    const runtime = { ...createNodeRuntime(settings), logger: silentLogger };
+    node = await startNode(settings, runtime, new AbortController().signal);
   });
 
   afterAll(async () => {

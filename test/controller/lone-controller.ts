@@ -9,13 +9,15 @@ import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
 import { VirtualTime } from '../support/runtime/virtual-time.ts';
 
 /** Broker 1 is registered, under epoch 1. */
-export function loneController(machine = new MetadataStateMachine(silentLogger)): {
-  machine: MetadataStateMachine;
+export function loneController(stateMachine = new MetadataStateMachine(silentLogger)): {
+  stateMachine: MetadataStateMachine;
   log: MetadataLog;
 } {
   const commit = (data: Uint8Array): number => {
-    const index = machine.image.revision + 1;
-    machine.apply([{ index: logIndex(index), term: term(1), body: { kind: 'command', data } }]);
+    const index = stateMachine.image.revision + 1;
+    stateMachine.apply([
+      { index: logIndex(index), term: term(1), body: { kind: 'command', data } },
+    ]);
     return index;
   };
   commit(
@@ -31,12 +33,12 @@ export function loneController(machine = new MetadataStateMachine(silentLogger))
   const log = {
     clock: new VirtualTime().clock,
     get image() {
-      return machine.image;
+      return stateMachine.image;
     },
     isActive: true,
     propose: (data: Uint8Array) => Promise.resolve(commit(data)),
     confirm: () => Promise.resolve(),
     onCommitted: () => undefined,
   };
-  return { machine, log };
+  return { stateMachine, log };
 }

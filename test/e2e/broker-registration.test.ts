@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { startCluster } from '../../broker/testing/cluster.ts';
-import { createFaultyMachine } from '../../broker/testing/faults/faulty-machine.ts';
+import { createFaultyRuntime } from '../../broker/testing/faults/faulty-runtime.ts';
 import { connect } from '../../client/index.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../proto/rpc/grpc/health.ts';
@@ -30,8 +30,8 @@ async function originalAndCopy(sessionMs: number) {
   const start = async (name: string) => {
     const own = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
     const settings = singleNodeConfig(join(folder, name), { ...own, ...timing });
-    const { machine, faults } = createFaultyMachine(settings);
-    const node = await startNode(settings, machine, new AbortController().signal);
+    const { runtime, faults } = createFaultyRuntime(settings);
+    const node = await startNode(settings, runtime, new AbortController().signal);
     running.add(node);
     return { node, faults };
   };

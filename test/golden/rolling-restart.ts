@@ -2,12 +2,13 @@ import { expect } from 'vitest';
 import { readReplica, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
-import type { Client, PartitionRef } from '../../client/index.ts';
+import type { Client } from '../../client/index.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 
 /** Restarts the nodes one at a time while writing to an empty partition that all of them replicate. */
 export async function expectLosslessRestarts(
   client: Client,
-  partition: PartitionRef,
+  partition: TopicPartition,
   nodes: readonly ProcessNode[],
   beforeRestart: (step: number) => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {

@@ -3,8 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createNodeMachine } from '../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
+import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
@@ -24,8 +24,8 @@ it('a lagging controller catches up from a snapshot, and all controllers restart
       ...{ 'node-id': `${id}`, quorum, 'peer-listen': `127.0.0.1:${ports[id - 1]}` },
       roles: id === 1 ? 'broker,controller' : 'controller',
     });
-    const machine = { ...createNodeMachine(settings), snapshots };
-    return startNode(settings, machine, new AbortController().signal);
+    const runtime = { ...createNodeRuntime(settings), snapshots };
+    return startNode(settings, runtime, new AbortController().signal);
   };
   let nodes = await Promise.all([1, 2, 3].map(start));
   onTestFinished(async () => {

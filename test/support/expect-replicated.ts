@@ -1,7 +1,8 @@
 import { expect } from 'vitest';
-import { type PartitionRef, readReplica, until } from '../../broker/testing/cluster-view.ts';
+import { readReplica, until } from '../../broker/testing/cluster-view.ts';
 import type { History } from '../../broker/testing/history.ts';
 import type { Client } from '../../client/index.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 
 /**
  * Asserts that each replica has every acknowledged record exactly once, in order, and nothing
@@ -10,7 +11,7 @@ import type { Client } from '../../client/index.ts';
  */
 export async function expectReplicated(
   client: Client,
-  place: PartitionRef,
+  place: TopicPartition,
   { history, replicas }: { readonly history: History; readonly replicas: readonly number[] },
 ): Promise<void> {
   for (const replica of replicas) {

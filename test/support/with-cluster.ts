@@ -1,11 +1,11 @@
-import type { PartitionRef } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { ProcessCluster, type ProcessClusterOptions } from './process-cluster.ts';
 
 export interface ClusterFixture {
   readonly cluster: ProcessCluster;
   readonly client: Client;
-  readonly place: PartitionRef;
+  readonly place: TopicPartition;
 }
 
 /** Runs a test against a process cluster with a client and a single-partition topic. */

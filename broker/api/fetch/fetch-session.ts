@@ -5,13 +5,13 @@
 
 import { retainedBytes, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionRef } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { Admission } from '../admission.ts';
-import type { PartitionRef } from '../hosted-partitions.ts';
 import type { Throttle } from '../quotas.ts';
 import {
   bareResultBytes,

@@ -2,7 +2,7 @@
 
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
-import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Position } from '../../replication/core/reading.ts';
 import type { Partition } from '../../replication/partition.ts';
@@ -14,7 +14,6 @@ import {
   type HostedPartition,
   type HostedPartitions,
   type HostedTopic,
-  type PartitionRef,
   withLeaderHint,
 } from '../hosted-partitions.ts';
 import { createFailure, errorToFailure, type Failure } from '../request.ts';

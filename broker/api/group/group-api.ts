@@ -4,7 +4,12 @@
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
+import {
+  type PartitionRef,
+  partitionNumber,
+  type TopicIdPartition,
+  type TopicRef,
+} from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
@@ -13,7 +18,6 @@ import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metada
 import {
   emptyGroup,
   type GroupState,
-  type PartitionId,
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
@@ -29,12 +33,7 @@ import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
-import {
-  type HostedPartitions,
-  noTopicId,
-  type PartitionRef,
-  type TopicRef,
-} from '../hosted-partitions.ts';
+import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import {
   type ClientStream,
   createFailure,
@@ -98,7 +97,7 @@ export interface GroupOffset extends PartitionRef {
   readonly isUnstable?: boolean;
 }
 
-export interface CommitResult extends PartitionId {
+export interface CommitResult extends TopicIdPartition {
   readonly failure?: Failure | undefined;
 }
 

@@ -1,6 +1,7 @@
 /** Measures consumer lag on the coordinator's own replicas, in records, bytes and time. */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { PartitionRef } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
@@ -16,7 +17,7 @@ import { type MeasurementDeadline, measureLargestLags } from '../../replication/
 import type { Partition } from '../../replication/partition.ts';
 import { readDeleteHorizon } from '../../storage/cleaner/batch-rewrite.ts';
 import { hasVisibleRecords } from '../fetch/transaction-filter.ts';
-import type { HostedPartitions, PartitionRef } from '../hosted-partitions.ts';
+import type { HostedPartitions } from '../hosted-partitions.ts';
 
 /** The measurements are absent if this broker has no current replica, or ran out of time. */
 export interface PartitionLag extends PartitionRef {

@@ -2,14 +2,19 @@
 
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type PartitionNumber, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import {
+  type PartitionNumber,
+  partitionNumber,
+  type TopicId,
+  type TopicRef,
+} from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
 } from '../../coordinator/group/core/group-state.ts';
-import { noTopicId, type TopicRef } from '../hosted-partitions.ts';
+import { noTopicId } from '../hosted-partitions.ts';
 
 export interface TopicPartitions extends TopicRef {
   readonly partitions: readonly PartitionNumber[];

@@ -1,7 +1,7 @@
 /** Lock operations: validation, authorization and routing to the lock's shard. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { PartitionNumber } from '../../../proto/model/ids.ts';
+import type { PartitionNumber, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
@@ -20,7 +20,7 @@ import {
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
-import { type HostedPartitions, type PartitionRef, withLeaderHint } from '../hosted-partitions.ts';
+import { type HostedPartitions, withLeaderHint } from '../hosted-partitions.ts';
 import { errorToFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
 import type { GuardVerifier } from './guard-verifier.ts';
 import { authorizeLock } from './guard-verifier.ts';

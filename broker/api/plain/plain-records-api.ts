@@ -11,7 +11,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
+import type { NodeId, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -31,7 +31,7 @@ import {
   partitionOverheadBytes,
   requiresLeader,
 } from '../fetch/partition-reader.ts';
-import { type HostedPartitions, lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
+import { type HostedPartitions, lookUpTopic } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { ProduceApi } from '../produce/produce-api.ts';
 import type {

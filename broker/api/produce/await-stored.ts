@@ -6,7 +6,7 @@
 
 import type { Acks } from '../../../proto/model/acks.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
+import type { NodeId, PartitionRef } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -14,7 +14,6 @@ import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { PendingWrites } from '../admission.ts';
-import type { PartitionRef } from '../hosted-partitions.ts';
 
 export interface AwaitStoredRequest extends PartitionRef {
   /** The leader epoch and end offset from the receipt of the last write. */

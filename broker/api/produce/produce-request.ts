@@ -1,10 +1,9 @@
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { PartitionRef, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
-import type { PartitionRef } from '../hosted-partitions.ts';
 import type { Failure } from '../request.ts';
 
 export interface ProduceRequest {
@@ -58,13 +57,14 @@ export interface ProduceResponse {
   readonly partitions: readonly WriteResult[];
 }
 
-export type WriteResult = { readonly topicId: TopicId; readonly partition: PartitionNumber } & (
-  | {
-      readonly receipt: Receipt;
-      readonly logStartOffset?: Offset;
-      /** The timestamp that the broker gave the records, if any. Unknown for a duplicate. */
-      readonly logAppendTime?: number | undefined;
-      readonly failure?: undefined;
-    }
-  | { readonly failure: Failure }
-);
+export type WriteResult = TopicIdPartition &
+  (
+    | {
+        readonly receipt: Receipt;
+        readonly logStartOffset?: Offset;
+        /** The timestamp that the broker gave the records, if any. Unknown for a duplicate. */
+        readonly logAppendTime?: number | undefined;
+        readonly failure?: undefined;
+      }
+    | { readonly failure: Failure }
+  );

@@ -6,11 +6,11 @@
 
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { AcquiredRange } from '../../../proto/model/delivery.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
 import type { SharePartition } from '../../queue/core/share-partition.ts';
 import { type Demand } from '../../queue/core/share-partition.ts';
 import type { ShareLeader } from '../../queue/share-leader.ts';
@@ -27,7 +27,7 @@ export interface ReceiveLimits extends Demand {
   readonly skipSuspects?: boolean | undefined;
 }
 
-export interface ReceivedPartition extends PartitionId {
+export interface ReceivedPartition extends TopicIdPartition {
   readonly failure?: Failure;
   /** They may contain records that were not acquired. */
   readonly batches: readonly Buffer[];
@@ -210,7 +210,7 @@ export class DelayedReceive {
 }
 
 export function failedReceive(
-  { topicId, partition }: PartitionId,
+  { topicId, partition }: TopicIdPartition,
   failure: Failure,
 ): ReceivedPartition {
   return { topicId, partition, failure, batches: [], acquired: [] };

@@ -7,12 +7,12 @@ import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { Acknowledgement, RefusedRange } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
-import type { PartitionId } from '../../coordinator/group/core/group-state.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import type { Acknowledger } from '../../queue/core/share-partition.ts';
@@ -44,7 +44,7 @@ export interface QueueWorker {
 }
 
 export interface ReceiveRequest extends QueueWorker, ReceiveLimits {
-  readonly partitions: readonly PartitionId[];
+  readonly partitions: readonly TopicIdPartition[];
 }
 
 export interface ReceiveResult {
@@ -54,7 +54,7 @@ export interface ReceiveResult {
   readonly maxAttempts: number;
 }
 
-interface PartitionAcknowledgements extends PartitionId {
+interface PartitionAcknowledgements extends TopicIdPartition {
   readonly acknowledgements: readonly Acknowledgement[];
 }
 
@@ -230,7 +230,11 @@ export class DeliveryApi {
     return this.#options.metadata.image.queues.get(queue);
   }
 
-  #open(queue: QueueImage, partition: PartitionId, context: RequestContext): ShareLeader | Failure {
+  #open(
+    queue: QueueImage,
+    partition: TopicIdPartition,
+    context: RequestContext,
+  ): ShareLeader | Failure {
     const { admission, shareLeaders } = this.#options;
     return (
       admission.topicDenial(context, 'read', { topicId: partition.topicId, topic: '' }) ??

@@ -1,14 +1,14 @@
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
 import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
-import { type PartitionId, partitionKey } from '../../coordinator/group/core/group-state.ts';
+import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
 import type { QueueProgress } from '../../queue/queue-progress.ts';
 import { type QueuePartitionStats } from '../../queue/queue-progress.ts';
@@ -223,7 +223,7 @@ export class QueueAdminApi {
   checkStart(
     context: RequestContext,
     { topic: name, partition, offset }: StartOffset,
-  ): PartitionId | Failure {
+  ): TopicIdPartition | Failure {
     const topic = this.#readableTopic(context, name);
     if ('code' in topic) return topic;
     if (!topic.partitions.has(partition))
@@ -294,7 +294,7 @@ export class QueueAdminApi {
     return this.#options.progress.initialize(name, this.#partitionsOf(name));
   }
 
-  #partitionsOf(name: string): PartitionId[] {
+  #partitionsOf(name: string): TopicIdPartition[] {
     const { image } = this.#options.metadata;
     return (image.queues.get(name)?.settings.topics ?? [])
       .flatMap((topic) => topicNamed(image, topic) ?? [])

@@ -3,7 +3,7 @@
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { producerId } from '../../../proto/model/ids.ts';
+import { type PartitionRef, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
@@ -44,7 +44,7 @@ import {
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName } from '../admission.ts';
-import { lookUpTopic, type PartitionRef } from '../hosted-partitions.ts';
+import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { createFailure, type Failure, type RequestContext } from '../request.ts';
 

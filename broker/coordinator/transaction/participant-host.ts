@@ -7,7 +7,7 @@ import { groupSubject } from '../../../proto/console/event-subjects.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type ProducerId, producerId } from '../../../proto/model/ids.ts';
+import { type ProducerId, producerId, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -15,12 +15,7 @@ import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
-import {
-  type PartitionId,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-} from '../group/core/group-state.ts';
+import { type PartitionKey, parsePartitionKey, partitionKey } from '../group/core/group-state.ts';
 import type { GroupCoordinator } from '../group/group-coordinator.ts';
 import type { Participant, ParticipantKind, ProducerIdentity } from './core/transaction-state.ts';
 import { transactionCallTimeoutMs } from './methods.ts';
@@ -30,7 +25,7 @@ export type ParticipantHosts = Readonly<Record<ParticipantKind, ParticipantHost>
 /** Serves one kind of participant on this broker. */
 export interface ParticipantHost {
   /** The partition whose leader holds the participant. Undefined if the metadata has none. */
-  locate(key: string): PartitionId | undefined;
+  locate(key: string): TopicIdPartition | undefined;
   /** Throws a retriable error unless this broker is that leader. */
   open(key: string): ParticipantStore;
   /** The unresolved writes of all participants that this broker leads. */
@@ -63,12 +58,12 @@ export interface PartitionHostOptions {
   readonly replicas: () => Pick<ReplicaManager, 'find' | 'replicas'> | undefined;
 }
 
-export function partitionParticipant({ topicId, partition }: PartitionId): Participant {
+export function partitionParticipant({ topicId, partition }: TopicIdPartition): Participant {
   return { kind: 'partition', key: partitionKey(topicId, partition) };
 }
 
 /** The inverse of `partitionParticipant`. */
-export function participantPartition(key: string): PartitionId {
+export function participantPartition(key: string): TopicIdPartition {
   return parsePartitionKey(key as PartitionKey);
 }
 

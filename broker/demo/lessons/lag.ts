@@ -4,7 +4,8 @@
  * follower.
  */
 import { type Client, Session } from '../../../client/index.ts';
-import { type PartitionRef, waitForLeader } from '../../testing/cluster-view.ts';
+import type { TopicPartition } from '../../../proto/model/ids.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
 import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
@@ -80,7 +81,7 @@ async function measureThroughput(
 /** Runs one reader per entry of `nodes` and returns their total bytes per second. */
 async function readRate(
   client: Client,
-  target: { readonly topic: string; readonly partition: number },
+  target: TopicPartition,
   nodes: readonly number[],
 ): Promise<number> {
   const startMs = performance.now();
@@ -178,7 +179,7 @@ class AgeMeter {
 
   constructor(
     client: Client,
-    target: PartitionRef,
+    target: TopicPartition,
     nodes: readonly number[],
     onAge: (node: number, ms: number) => void,
   ) {
@@ -200,7 +201,7 @@ class AgeMeter {
     await this.#ended;
   }
 
-  async #write(client: Client, target: PartitionRef): Promise<void> {
+  async #write(client: Client, target: TopicPartition): Promise<void> {
     const producer = client.producer({ acks: 'leader', closeTimeoutMs: 500 });
     while (!this.#stop.signal.aborted) {
       const value = String(performance.now()).padEnd(timestampValueBytes, ' ');
@@ -212,7 +213,7 @@ class AgeMeter {
 
   async #read(
     client: Client,
-    target: PartitionRef,
+    target: TopicPartition,
     { node, onAge }: { readonly node: number; readonly onAge: (node: number, ms: number) => void },
   ): Promise<void> {
     const session = new Session();

@@ -8,13 +8,13 @@ import {
 } from '../../../proto/kafka/messages/groups.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicRef } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { GroupApi } from '../../api/group/group-api.ts';
 import { type CommitResult, type GroupOffset, maxNoteLength } from '../../api/group/group-api.ts';
 import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
-import { noTopicId, type TopicRef } from '../../api/hosted-partitions.ts';
+import { noTopicId } from '../../api/hosted-partitions.ts';
 import type { Failure } from '../../api/request.ts';
 import { groupError } from './errors.ts';
 import { lookupError, toPartitionRef, toTopicRef } from './partitions.ts';

@@ -7,8 +7,8 @@ import { Backoff } from '../../../proto/runtime/backoff.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import type { HttpCaller } from '../../listeners/http/access.ts';
 import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
-import type { Machine } from '../machine.ts';
 import type { RunningNode } from '../node.ts';
+import type { NodeRuntime } from '../node-runtime.ts';
 import { ShardChannel, shardEnvironment } from './channel.ts';
 import type { ShardPlan } from './layout.ts';
 
@@ -23,7 +23,7 @@ export class Shard {
    * restart would not free a port or correct a setting.
    */
   readonly started: Promise<RunningNode['addresses']>;
-  readonly #machine: Machine;
+  readonly #runtime: NodeRuntime;
   readonly #environment: CommandContext['environment'];
   readonly #backoff = new Backoff(restartBackoff);
   #firstStart:
@@ -39,11 +39,11 @@ export class Shard {
 
   constructor(
     { config, settings }: ShardPlan,
-    machine: Machine,
+    runtime: NodeRuntime,
     environment: CommandContext['environment'],
   ) {
     this.nodeId = config.nodeId;
-    this.#machine = machine;
+    this.#runtime = runtime;
     this.#environment = shardEnvironment(environment, settings);
     this.started = new Promise((resolve, reject) => {
       this.#firstStart = { resolve, reject };
@@ -86,7 +86,7 @@ export class Shard {
   }
 
   #spawn(): void {
-    const { clock, logger } = this.#machine;
+    const { clock, logger } = this.#runtime;
     const startMs = clock.now();
     // The ID in the arguments only labels the process for tools such as ps.
     const child = fork(process.argv[1] ?? '', ['server', '--node-id', String(this.nodeId)], {
@@ -116,7 +116,7 @@ export class Shard {
   }
 
   #onExit(code: number | null, reason: string, uptimeMs: number): void {
-    const { clock, logger } = this.#machine;
+    const { clock, logger } = this.#runtime;
     this.#child = undefined;
     this.#channel = undefined;
     if (this.#isStopping) return;

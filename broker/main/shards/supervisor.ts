@@ -13,7 +13,7 @@ import {
 import { sendText } from '../../listeners/http/responses.ts';
 import { mergeMetrics } from '../../metrics/merge-metrics.ts';
 import { MetricsRegistry } from '../../metrics/registry.ts';
-import type { Machine } from '../machine.ts';
+import type { NodeRuntime } from '../node-runtime.ts';
 import type { ShardPlan } from './layout.ts';
 import { Shard } from './shard.ts';
 
@@ -21,13 +21,13 @@ import { Shard } from './shard.ts';
 export async function supervise(
   config: NodeConfig,
   plans: readonly ShardPlan[],
-  machine: Machine,
+  runtime: NodeRuntime,
   { signal, output, environment }: CommandContext,
 ): Promise<number> {
-  const server = machine.createHttpServer();
+  const server = runtime.createHttpServer();
   const { host } = config.httpListen;
   const http = formatHostPort({ host, port: await server.listen(host, config.httpListen.port) });
-  const shards = plans.map((plan) => new Shard(plan, machine, environment));
+  const shards = plans.map((plan) => new Shard(plan, runtime, environment));
   serveProbes(server, () => mergeReadiness(shards));
   serveMetrics(server, (caller) => scrapeShards(shards, caller));
   process.on('SIGHUP', () => {

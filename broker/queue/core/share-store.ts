@@ -7,16 +7,15 @@
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import {
-  type PartitionId,
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
 } from '../../coordinator/group/core/group-state.ts';
 
-export interface ShareId extends PartitionId {
+export interface ShareId extends TopicIdPartition {
   readonly queueId: string;
 }
 

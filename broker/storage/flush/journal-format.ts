@@ -13,16 +13,17 @@
  * | … | the payloads, in entry order |
  * | … | zeros up to the next multiple of 4,096 |
  */
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import { defaultLogLimits } from '../log-config.ts';
-import { decodeLogKey, encodeLogKey, type LogKey, logKeyBytes } from '../log-key.ts';
+import { decodeLogKey, encodeLogKey, logKeyBytes } from '../log-key.ts';
 
 /** A range of bytes and its destination in a segment. */
 export interface JournalEntry {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly segmentBase: Offset;
   /** Byte position in the segment. */
   readonly position: number;
@@ -111,9 +112,9 @@ function encodeVectored(
 }
 
 /** A busy log appears in every round, so its encoded key is cached. */
-const encodedKeys = new WeakMap<LogKey, Buffer>();
+const encodedKeys = new WeakMap<TopicIdPartition, Buffer>();
 
-function encodeKeyCached(key: LogKey): Buffer {
+function encodeKeyCached(key: TopicIdPartition): Buffer {
   const known = encodedKeys.get(key);
   if (known !== undefined) return known;
   const encoded = encodeLogKey(key);

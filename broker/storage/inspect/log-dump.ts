@@ -1,17 +1,18 @@
 /** `highwater log dump`: the batches or the records of one log of a stopped node, in order. */
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
 import { decodeMarker, isControl, isTransactional } from '../../../proto/records/control-batch.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
 import { type ScannedBatch, type ScanResult, scanFile } from '../segment/segment-scan.ts';
 import type { OfflineDirectory } from './offline-directory.ts';
 
 /** Selects the offset range [from, to) of one log. */
 export interface DumpRequest {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly from: number;
   readonly to: number;
   readonly what: 'batches' | 'records';

@@ -3,9 +3,10 @@
  * framing, checksum, offset and epoch, and that the metadata and indexes match the files.
  */
 
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import type { LogMetadata } from '../log-metadata.ts';
 import { mayContainValidBatch } from '../recovery/tail-verdict.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
@@ -31,7 +32,7 @@ export interface VerifyReport {
 
 export interface VerifyOptions {
   /** All logs if absent. */
-  readonly keys?: Iterable<LogKey>;
+  readonly keys?: Iterable<TopicIdPartition>;
   /** Called after each segment with the report so far. */
   readonly onProgress?: (report: VerifyReport) => void;
   /** Stops after the current segment and returns a partial report. */
@@ -73,7 +74,7 @@ interface VerifyState {
 async function verifyLog(
   directory: OfflineDirectory,
   state: VerifyState,
-  log: { readonly key: LogKey; readonly isActive: boolean },
+  log: { readonly key: TopicIdPartition; readonly isActive: boolean },
 ): Promise<void> {
   const name = logName(log.key);
   const addProblem = (reason: string, file?: string, position?: number): void => {
@@ -127,7 +128,7 @@ async function verifyLog(
 }
 
 interface SegmentCheck {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly file: SegmentFile;
   readonly metadata: LogMetadata;
   readonly epoch: number;

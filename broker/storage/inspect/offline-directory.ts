@@ -4,13 +4,14 @@
  * journal is redone in memory, so the files appear as the next startup will see them.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { readCheckedFile } from '../checked-file.ts';
 import { type DirectoryIdentity, readIdentity } from '../data-directory.ts';
 import { IoWatchdog } from '../flush/io-watchdog.ts';
-import { type LogKey, logName, parseLogName } from '../log-key.ts';
+import { logName, parseLogName } from '../log-key.ts';
 import { LogStore, logTables } from '../log-store.ts';
 import { type RedoResult, redoDirectoryJournal } from '../recovery/journal-redo.ts';
 import { HandlePool } from '../segment/handle-pool.ts';
@@ -80,7 +81,11 @@ function onScopeExit(release: () => Promise<void>): AsyncDisposable {
 }
 
 /** Lists the log folders that have no metadata, except those of logs awaiting removal. */
-export async function strayLogs({ fs, path, store }: OfflineDirectory): Promise<LogKey[]> {
+export async function strayLogs({
+  fs,
+  path,
+  store,
+}: OfflineDirectory): Promise<TopicIdPartition[]> {
   const pendingRemovals = new Set(store.pendingRemovals().map(logName));
   const names = await fs.list(`${path}/logs`);
   return names.flatMap((name) => {

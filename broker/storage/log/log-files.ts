@@ -8,10 +8,11 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { LogContext } from '../log-context.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import type { LogDamage, LogPosition } from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
 import {
@@ -28,7 +29,7 @@ import { type EpochSource, LogReader } from './log-reader.ts';
 
 /** A live, read-only view of the owning log. */
 interface LogView extends EpochSource {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly folder: string;
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;

@@ -6,17 +6,21 @@
  * kept (rule B3.17).
  */
 
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import { createDirectoryDurably } from '../flush/directory-sync.ts';
 import type { LogContext } from '../log-context.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import { LogChanges } from '../log-store.ts';
 
 const maxConcurrentRemovals = 8;
 
 /** Deletes logs, which must already be closed, using one commit for all their metadata. */
-export async function removeLogs(context: LogContext, keys: readonly LogKey[]): Promise<void> {
+export async function removeLogs(
+  context: LogContext,
+  keys: readonly TopicIdPartition[],
+): Promise<void> {
   const changes = new LogChanges();
   for (const key of keys) changes.remove(key).pendingRemoval(key, true);
   await context.store.commit(changes);
@@ -29,7 +33,7 @@ export async function finishRemovals(context: LogContext): Promise<void> {
   if (keys.length > 0) await removeFiles(context, keys);
 }
 
-async function removeFiles(context: LogContext, keys: readonly LogKey[]): Promise<void> {
+async function removeFiles(context: LogContext, keys: readonly TopicIdPartition[]): Promise<void> {
   const { fs, indexes, logsPath, store } = context;
   await forEachConcurrent(keys, maxConcurrentRemovals, async (key) => {
     await Promise.all([indexes.remove(key), fs.removeTree(`${logsPath}/${logName(key)}`)]);
@@ -44,7 +48,7 @@ async function removeFiles(context: LogContext, keys: readonly LogKey[]): Promis
 export async function quarantineFolder(
   { fs, clock, logsPath, indexes }: LogContext,
   dataPath: string,
-  key: LogKey,
+  key: TopicIdPartition,
 ): Promise<string> {
   const folder = `${logsPath}/${logName(key)}`;
   const quarantine = `${dataPath}/quarantine`;

@@ -7,6 +7,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { ProducerState } from '../core/producer-state.ts';
 import {
@@ -17,13 +18,12 @@ import {
   type OpenTransaction,
   TransactionIndex,
 } from '../core/transaction-index.ts';
-import type { LogKey } from '../log-key.ts';
 import type { LogChanges, LogStore } from '../log-store.ts';
 import type { LogRead, ReadRequest } from './log-reader.ts';
 
 /** The log whose transactions are tracked. */
 interface TransactionalLog {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
   readonly hasTransactions: boolean;

@@ -12,6 +12,7 @@
  * - No write or flush of this log is in flight during an `exclusive` task.
  * - The segment never rolls below `storedEnd`, as the journal has fixed those batches' positions.
  */
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { FlushShare } from '../core/flush-plan.ts';
@@ -19,7 +20,6 @@ import type { FlushTarget, JournalShare } from '../flush/flush-scheduler.ts';
 import { UnflushedFiles } from '../flush/unflushed-files.ts';
 import type { LogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
-import type { LogKey } from '../log-key.ts';
 import type { ActiveSegment, LogBatch, WriteGroup } from '../segment/segment.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
 import type { LogTail } from './tail-cache.ts';
@@ -33,7 +33,7 @@ const newLogBytes = 2 * 4096;
 
 /** A live, read-only view of the owning log. */
 interface LogView {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly folder: string;
   readonly config: LogConfig;
   readonly logEndOffset: Offset;

@@ -16,6 +16,7 @@
  */
 
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -39,7 +40,6 @@ import {
 } from '../core/producer-state.ts';
 import type { LogConfig } from '../log-config.ts';
 import { type LogContext, logFolderPath } from '../log-context.ts';
-import type { LogKey } from '../log-key.ts';
 import type { LogDamage, LogMetadata, LogPosition } from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
 import { type LogBatch, type SealedSegment, sumBytes } from '../segment/segment.ts';
@@ -97,7 +97,7 @@ interface QueuedDeletion {
 }
 
 export class PartitionLog {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly folder: string;
   readonly transactions: LogTransactions;
   readonly #context: LogContext;
@@ -139,7 +139,7 @@ export class PartitionLog {
   /** Use `LogDirectory.create` or `LogDirectory.get` to obtain a log. */
   constructor(
     context: LogContext,
-    key: LogKey,
+    key: TopicIdPartition,
     metadata: LogMetadata,
     config: LogConfig,
     scheduleCheckpoint: (log: PartitionLog) => void,

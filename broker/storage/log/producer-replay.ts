@@ -5,18 +5,18 @@
  * Corruption normally costs only deduplication, and is skipped. In a log with transactions it could
  * hide a marker or turn an abort into a commit, so there checksums are verified and the replay fails.
  */
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { ProducerState, type ProducerStateSettings } from '../core/producer-state.ts';
 import type { LogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
-import type { LogKey } from '../log-key.ts';
 import { corruptionError } from '../segment/segment.ts';
 import { findPosition } from '../segment/segment-lookup.ts';
 import { scanFile } from '../segment/segment-scan.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
 
 export interface ReplayRequest {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly segments: SegmentSet;
   readonly config: LogConfig;
   readonly end: number;

@@ -1,12 +1,12 @@
 /** The batches that a `LogWriter` holds in memory until they are both written and stored. */
 
 import { copyTogether, RetentionMonitor } from '../../../proto/model/buffer-retention.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { Queue } from '../../../proto/model/queue.ts';
 import { type ActiveSegmentInfo, type RollSettings, shouldRoll } from '../core/log-policies.ts';
 import type { JournalShare } from '../flush/flush-scheduler.ts';
 import type { JournalEntry } from '../flush/journal-format.ts';
-import type { LogKey } from '../log-key.ts';
 import type { LogBatch, WriteGroup } from '../segment/segment.ts';
 
 /** With more batches, the bookkeeping for one write would delay the next. */
@@ -65,7 +65,7 @@ export class PendingBatches {
 
   /** The batches not yet journaled, with their future file position. There must be at least one. */
   journalShare(
-    key: LogKey,
+    key: TopicIdPartition,
     active: { readonly baseOffset: Offset; readonly bytes: number },
   ): JournalShare {
     const unjournaled = this.#batches.slice(this.#journaled);
@@ -214,7 +214,7 @@ export class UnstoredGroups {
   }
 
   /** Returns one entry per contiguous range of a segment. */
-  journalEntries(key: LogKey): JournalEntry[] {
+  journalEntries(key: TopicIdPartition): JournalEntry[] {
     const entries: JournalEntry[] = [];
     for (const { segmentBase, position, group } of this.#groups) {
       const last = entries.at(-1);

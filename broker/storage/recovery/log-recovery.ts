@@ -6,6 +6,7 @@
  * The epoch history and producer state are rebuilt from the batches. Afterwards the files and
  * metadata are consistent and durable, and the active flag is cleared.
  */
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
 import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
@@ -14,7 +15,7 @@ import { ignoreDamagedLog } from '../log/log-files.ts';
 import { replayProducers } from '../log/producer-replay.ts';
 import { defaultLogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import { hasBytes, type LogMetadata, newLogMetadata } from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
 import { bytesBelow, sumBytes } from '../segment/segment.ts';
@@ -36,7 +37,7 @@ import {
 } from './tail-verdict.ts';
 
 export interface RecoveryReport {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly verdict: TailVerdict;
   readonly logEndOffset: Offset;
   readonly bytesScanned: number;
@@ -49,7 +50,7 @@ export interface RecoveryReport {
 
 export async function recoverLog(
   context: LogContext,
-  key: LogKey,
+  key: TopicIdPartition,
   input: RecoveryInput,
 ): Promise<RecoveryReport> {
   const stored = input.metadata;
@@ -164,7 +165,7 @@ function addEpoch(epochs: EpochHistory, epoch: number, baseOffset: Offset): Epoc
 }
 
 interface RecoveryOutcome {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
   readonly known: LogMetadata;
   /** All of the log's files. Scanning does not change their sizes. */
   readonly files: SegmentFile[];

@@ -3,6 +3,7 @@
  * and recovers the logs that were active when the last process ended. Idle logs are not opened.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
@@ -16,7 +17,7 @@ import {
   type LogContext,
   type StorageOptions,
 } from '../log-context.ts';
-import { type LogKey, logName, parseLogName } from '../log-key.ts';
+import { logName, parseLogName } from '../log-key.ts';
 import { hasBytes } from '../log-metadata.ts';
 import type { LogStore } from '../log-store.ts';
 import { LogChanges } from '../log-store.ts';
@@ -108,7 +109,10 @@ async function restoreCleanShutdown(
  *
  * Throws if no folder is left at all, which suggests an unmounted disk rather than data loss.
  */
-async function findLogsWithoutFolder(directory: DataDirectory, store: LogStore): Promise<LogKey[]> {
+async function findLogsWithoutFolder(
+  directory: DataDirectory,
+  store: LogStore,
+): Promise<TopicIdPartition[]> {
   const { fs, path } = directory;
   const folders = new Set(await fs.list(`${path}/logs`));
   const missing = [...store.keys()].filter((key) => {
@@ -140,10 +144,10 @@ async function findLogsWithoutFolder(directory: DataDirectory, store: LogStore):
 async function markShortLogs(
   { fs, path }: DataDirectory,
   store: LogStore,
-  missing: readonly LogKey[],
-): Promise<LogKey[]> {
+  missing: readonly TopicIdPartition[],
+): Promise<TopicIdPartition[]> {
   const gone = new Set(missing.map(logName));
-  const short: LogKey[] = [];
+  const short: TopicIdPartition[] = [];
   const changes = new LogChanges();
   await forEachConcurrent(store.activeKeys(), maxConcurrentStats, async (key) => {
     const metadata = store.metadata(key);
@@ -166,7 +170,7 @@ async function markShortLogs(
 async function recoverLogs(
   context: LogContext,
   redo: RedoResult,
-  missing: readonly LogKey[],
+  missing: readonly TopicIdPartition[],
 ): Promise<RecoveryReport[]> {
   const active = context.store.activeKeys();
   const names = new Set(active.map(logName));

@@ -1,10 +1,11 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { DiskSpace } from '../disk-space.ts';
-import { type LogKey, logName } from '../log-key.ts';
+import { logName } from '../log-key.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandlePool } from '../segment/handle-pool.ts';
 import { keepCopyFrom, listSegmentFiles } from '../segment/segment-files.ts';
@@ -38,7 +39,7 @@ export class TailQuarantine {
   }
 
   /** Copies the log in `folder` from `from` to its end, and logs a warning. */
-  async keep(key: LogKey, folder: string, from: LogPosition): Promise<void> {
+  async keep(key: TopicIdPartition, folder: string, from: LogPosition): Promise<void> {
     const { logger } = this.#options;
     const fields = { log: logName(key), offset: from.offset };
     try {
@@ -58,7 +59,7 @@ export class TailQuarantine {
     }
   }
 
-  async #copy(key: LogKey, folder: string, from: LogPosition): Promise<string[]> {
+  async #copy(key: TopicIdPartition, folder: string, from: LogPosition): Promise<string[]> {
     const { fs, clock, handles, space, path, maxBytes } = this.#options;
     const bytes = (await listSegmentFiles(fs, folder))
       .filter((file) => file.baseOffset >= from.segmentBase)

@@ -17,6 +17,7 @@
  * | 4 | CRC-32C of the preceding bytes |
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -27,7 +28,7 @@ import type {
 } from '../../../proto/runtime/key-value.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { type IndexSnapshot, SparseIndex } from '../core/sparse-index.ts';
-import { encodeLogKeyAt, type LogKey } from '../log-key.ts';
+import { encodeLogKeyAt } from '../log-key.ts';
 import type { SealedSegment, Segment } from './segment.ts';
 
 /** Tables of the `index` store. */
@@ -73,7 +74,7 @@ export class IndexStore {
   }
 
   /** Persists the segment's current index in the background. */
-  save(log: LogKey, segment: Segment): void {
+  save(log: TopicIdPartition, segment: Segment): void {
     if (segment.index === undefined) return;
     const key = encodeLogKeyAt(log, segment.baseOffset);
     const value = encodeIndex(segment.index.snapshot());
@@ -95,13 +96,13 @@ export class IndexStore {
   }
 
   /** Returns the persisted index if it matches the segment's length. */
-  load(log: LogKey, segment: IndexedSegment): SparseIndex | undefined {
+  load(log: TopicIdPartition, segment: IndexedSegment): SparseIndex | undefined {
     const value = this.#getMatching(log, segment);
     return value === undefined ? undefined : new SparseIndex(decodeIndex(value));
   }
 
   /** Reads the timestamp from a complete index without decoding its entries (50 KB, about 1 ms). */
-  largestTimestamp(log: LogKey, segment: IndexedSegment): number | undefined {
+  largestTimestamp(log: TopicIdPartition, segment: IndexedSegment): number | undefined {
     const value = this.#getMatching(log, segment);
     if (value === undefined) return undefined;
     const summary = new SparseIndex(decodeIndex(value, 1));
@@ -110,7 +111,7 @@ export class IndexStore {
 
   /** Like `largestTimestamp`, but periodically yields to the event loop. For use in loops. */
   async largestTimestampYielding(
-    log: LogKey,
+    log: TopicIdPartition,
     segment: IndexedSegment,
   ): Promise<number | undefined> {
     if (++this.#lookups % lookupsPerTick === 0) await yieldToEventLoop(this.#clock);
@@ -118,7 +119,7 @@ export class IndexStore {
   }
 
   /** Deletes the indexes of the segments with base offsets in [from, to). */
-  remove(log: LogKey, from = 0, to = Number.MAX_SAFE_INTEGER): Promise<void> {
+  remove(log: TopicIdPartition, from = 0, to = Number.MAX_SAFE_INTEGER): Promise<void> {
     return this.#commit({
       table,
       key: encodeLogKeyAt(log, from),
@@ -126,7 +127,7 @@ export class IndexStore {
     });
   }
 
-  #getMatching(log: LogKey, { baseOffset, bytes }: IndexedSegment): Buffer | undefined {
+  #getMatching(log: TopicIdPartition, { baseOffset, bytes }: IndexedSegment): Buffer | undefined {
     const value = this.#store.get(table, encodeLogKeyAt(log, baseOffset));
     return value !== undefined && isIntact(value) && readInt64(value, 0) === bytes
       ? value

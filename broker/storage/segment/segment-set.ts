@@ -3,13 +3,13 @@
  * the offset where the previous one ends.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { readInt64 } from '../../../proto/records/int64.ts';
 import { type IndexEntry, SparseIndex } from '../core/sparse-index.ts';
 import { type LogContext, logFolderPath } from '../log-context.ts';
-import type { LogKey } from '../log-key.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { IndexedSegment } from './index-store.ts';
 import {
@@ -23,10 +23,10 @@ import { type LogFolder, type SegmentFile, segmentFileName } from './segment-fil
 import { ignoreUnreadable, readFully, scanFile } from './segment-scan.ts';
 
 interface SegmentContext extends LogFolder, Pick<LogContext, 'indexes' | 'indexScans' | 'space'> {
-  readonly key: LogKey;
+  readonly key: TopicIdPartition;
 }
 
-export function segmentContext(context: LogContext, key: LogKey): SegmentContext {
+export function segmentContext(context: LogContext, key: TopicIdPartition): SegmentContext {
   const { fs, handles, indexes, indexScans, space } = context;
   return { fs, handles, indexes, indexScans, space, key, folder: logFolderPath(context, key) };
 }

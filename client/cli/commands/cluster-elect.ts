@@ -2,10 +2,10 @@
 
 import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { nodeList } from '../../admin/blockers.ts';
 import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
-import type { PartitionRef } from '../../admin/reassignments.ts';
 import type { PartitionInfo, TopicInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { sleep } from '../../waiting.ts';
@@ -107,7 +107,7 @@ async function electPartition(client: Client, context: CommandContext): Promise<
 
 async function describePartition(
   client: Client,
-  { topic, partition }: PartitionRef,
+  { topic, partition }: TopicPartition,
   { signal }: CommandContext,
 ): Promise<PartitionInfo | undefined> {
   const { partitions } = await client.admin.describeTopic(topic, { signal });
@@ -117,7 +117,7 @@ async function describePartition(
 /** Rejects a target that is not a replica, and warns if the election will have to wait. */
 function checkElection(
   context: CommandContext,
-  { topic, partition }: PartitionRef,
+  { topic, partition }: TopicPartition,
   before: PartitionInfo | undefined,
   wanted: number | undefined,
 ): void {
@@ -139,7 +139,7 @@ function checkElection(
 /** Prints the result of an election. No candidates means that there already was a leader. */
 async function printElectedLeader(
   client: Client,
-  { topic, partition }: PartitionRef,
+  { topic, partition }: TopicPartition,
   { output, signal }: CommandContext,
   candidates: readonly LossPreviewInfo[],
 ): Promise<void> {
@@ -164,7 +164,7 @@ function printCandidates({ output }: CommandContext, candidates: readonly LossPr
 /** The loss preview compares only replicas that responded. The others may hold more records. */
 function warnAboutUnresponsive(
   { output }: CommandContext,
-  { topic, partition }: PartitionRef,
+  { topic, partition }: TopicPartition,
   before: PartitionInfo | undefined,
   candidates: readonly LossPreviewInfo[],
 ): void {
@@ -179,7 +179,7 @@ function warnAboutUnresponsive(
 /** Prints the dry run for a partition that has a leader, where no data can be lost. */
 function printTransferPreview(
   { output }: CommandContext,
-  target: PartitionRef,
+  target: TopicPartition,
   before: PartitionInfo | undefined,
   preview: { readonly wanted: number | undefined; readonly blockedReason: string | undefined },
 ): void {
@@ -204,7 +204,7 @@ function printTransferPreview(
 /** Waits until the new leader is visible, so that a script can safely stop the old one next. */
 async function awaitTransfer(
   client: Client,
-  target: PartitionRef,
+  target: TopicPartition,
   { wanted, former }: Readonly<Record<'wanted' | 'former', number | undefined>>,
   context: CommandContext,
 ): Promise<number> {

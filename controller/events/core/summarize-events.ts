@@ -3,6 +3,7 @@
  * summary. Thousands of them would otherwise flood the log and evict the rest of the journal.
  */
 import { summarySubject } from '../../../proto/console/event-subjects.ts';
+import type { TopicPartition } from '../../../proto/model/ids.ts';
 import type { EventDraft } from '../../state/core/decision.ts';
 
 /** Groups up to this size are not summarized. */
@@ -81,7 +82,7 @@ function formatRanges(partitions: readonly number[]): string {
   return ranges.map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`)).join('+');
 }
 
-function parsePartition({ subject }: EventDraft): { topic: string; partition: number } | undefined {
+function parsePartition({ subject }: EventDraft): TopicPartition | undefined {
   const index = subject.lastIndexOf('/');
   const partition = Number(subject.slice(index + 1));
   return index < 0 || !Number.isInteger(partition)

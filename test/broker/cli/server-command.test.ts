@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { serve, serverCommand } from '../../../broker/cli/server-command.ts';
-import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { runCommand } from '../../../client/cli/command-line.ts';
 import { builtCommand } from '../../support/built-command.ts';
@@ -94,13 +94,13 @@ describe('highwater server with a failing data disk', () => {
     });
     const storage = new MemoryKeyValueStorage();
     const settings = singleNodeConfig(data, { 'disk-stall-ms': '1000' });
-    const machine = { ...createNodeMachine(settings), keyValue: storage.mount() };
+    const runtime = { ...createNodeRuntime(settings), keyValue: storage.mount() };
     const stop = new AbortController();
     const value = (): void => {
       storage.faults.add(() => true, hang);
       stop.abort();
     };
-    const served = serve(settings, machine, { signal: stop.signal, output: { value } });
+    const served = serve(settings, runtime, { signal: stop.signal, output: { value } });
     await expect(served).rejects.toThrow('ended with 1');
     exit.mockRestore();
     await rm(data, { recursive: true });
@@ -119,7 +119,7 @@ describe('highwater server with a failing data disk', () => {
       stop.abort();
     };
     const host = { signal: stop.signal, output: { value } };
-    await expect(serve(settings, createNodeMachine(settings), host)).rejects.toThrow(
+    await expect(serve(settings, createNodeRuntime(settings), host)).rejects.toThrow(
       'ended with 1',
     );
     exit.mockRestore();

@@ -3,8 +3,8 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 import type { WireNetwork } from '../../../proto/link/wire.ts';
@@ -36,20 +36,20 @@ describe('first start of a node', () => {
 
   it('with peer port 0, starts even if the port used for bootstrap has been taken', async () => {
     const settings = singleNodeConfig(join(folder, 'data'));
-    const machine = createNodeMachine(settings);
-    const neighbour = machine.createHttpServer();
+    const runtime = createNodeRuntime(settings);
+    const neighbour = runtime.createHttpServer();
     let former: number | undefined;
     const network: WireNetwork = {
-      dial: (to, handlers) => machine.network.dial(to, handlers),
+      dial: (to, handlers) => runtime.network.dial(to, handlers),
       async listen(host, port, accept) {
         // If this fails, another process has already taken the port.
         if (former !== undefined) await neighbour.listen(host, former).catch(() => undefined);
-        const listener = await machine.network.listen(host, port, accept);
+        const listener = await runtime.network.listen(host, port, accept);
         former = listener.port;
         return listener;
       },
     };
-    const node = await startNode(settings, { ...machine, network }, new AbortController().signal);
+    const node = await startNode(settings, { ...runtime, network }, new AbortController().signal);
     expect(node.addresses.peer).toBe(`127.0.0.1:${former}`);
     await node.kill();
     await neighbour.close();
@@ -70,8 +70,8 @@ describe('a bootstrapping node', () => {
         () => 'no response',
       );
     const stop = new AbortController();
-    const machine = createNodeMachine(config);
-    const started = startNode(config, machine, stop.signal).catch((error: unknown) => error);
+    const runtime = createNodeRuntime(config);
+    const started = startNode(config, runtime, stop.signal).catch((error: unknown) => error);
     await expect.poll(() => get('/healthz')).toBe('200 ok\n');
     expect(await get('/readyz')).toBe('503 waiting to join a cluster\n');
     for (const path of ['/', '/metrics', '/api/live'])
@@ -107,8 +107,8 @@ describe('start-up logging', () => {
     const lines: LogLine[] = [];
     const events = (): string[] => lines.map(({ event }) => event);
     const stop = new AbortController();
-    const machine = { ...createNodeMachine(settings), logger: recordingLogger(lines) };
-    const started = startNode(settings, machine, stop.signal);
+    const runtime = { ...createNodeRuntime(settings), logger: recordingLogger(lines) };
+    const started = startNode(settings, runtime, stop.signal);
     await expect.poll(events).toContain('cluster-awaited');
     stop.abort();
     await expect(started).rejects.toMatchObject({ code: 'CANCELLED' });

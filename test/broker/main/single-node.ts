@@ -1,5 +1,5 @@
-import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { createNodeConfig, type NodeConfig } from '../../../proto/model/node-settings.ts';
 
 /** Starts a single-node cluster on free loopback ports, the way `highwater server` would. */
@@ -9,7 +9,7 @@ export function startSingleNode(
   host = '127.0.0.1',
 ): Promise<RunningNode> {
   const config = singleNodeConfig(data, settings, host);
-  return startNode(config, createNodeMachine(config), new AbortController().signal);
+  return startNode(config, createNodeRuntime(config), new AbortController().signal);
 }
 
 export function singleNodeConfig(

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { ReplicaRepair } from '../../../broker/replication/replica-repair.ts';
-import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import type { PartitionState } from '../../../proto/generated/highwater/metadata/v1/records.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
+import { nodeId, partitionNumber, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import {
   after,
@@ -239,7 +239,7 @@ describe('corruption found by a truncation', () => {
     disk.faults.add(isBad, failWith('EIO'));
   }
 
-  async function shorten(world: LogWorld, key: LogKey): Promise<void> {
+  async function shorten(world: LogWorld, key: TopicIdPartition): Promise<void> {
     await world.settle(20_000); // Let the idle log unload.
     truncateFile(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, badByte);
   }

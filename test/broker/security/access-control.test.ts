@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { createNodeRuntime, type ProcessRuntime } from '../../../broker/main/node-runtime.ts';
 import { AccessControl, createAuthenticator } from '../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { isSharedWithClients } from '../../../broker/security/certificate-check.ts';
@@ -27,8 +27,8 @@ import { singleNodeConfig } from '../main/single-node.ts';
 function setUp(clientAuth: 'none' | 'required', tokens: string) {
   const settings = { 'tls-ca': 'ca.pem', 'tls-client-auth': clientAuth, 'tokens-file': 'tokens' };
   const lines: LogLine[] = [];
-  const machine = { logger: recordingLogger(lines), readText: () => tokens, onReload() {} };
-  const authenticator = createAuthenticator(createNodeConfig(settings), machine);
+  const runtime = { logger: recordingLogger(lines), readText: () => tokens, onReload() {} };
+  const authenticator = createAuthenticator(createNodeConfig(settings), runtime);
   const authenticateAnonymously = () =>
     authenticator.authenticate({ headers: {}, certificateSubject: undefined });
   return { events: lines.map(({ event }) => event), authenticateAnonymously };
@@ -64,9 +64,9 @@ describe('createAuthenticator', () => {
   });
 
   it('does not treat a host name that starts with 127. as loopback', () => {
-    const machine = { logger: recordingLogger([]), readText: () => '', onReload() {} };
+    const runtime = { logger: recordingLogger([]), readText: () => '', onReload() {} };
     const listening = (listen: string) => () =>
-      createAuthenticator(singleNodeConfig('data', { listen }), machine);
+      createAuthenticator(singleNodeConfig('data', { listen }), runtime);
     expect(listening('127.rack-4.example.org:9092')).toThrow(
       'listen: a non-loopback address requires',
     );
@@ -98,7 +98,7 @@ describe('AccessControl', () => {
 describe('reloading the tokens file', () => {
   let folder: string;
   let lines: LogLine[];
-  let machine: NodeMachine;
+  let runtime: ProcessRuntime;
   let node: RunningNode;
 
   beforeEach(async () => {
@@ -108,8 +108,8 @@ describe('reloading the tokens file', () => {
     const settings = singleNodeConfig(join(folder, 'data'), {
       'tokens-file': join(folder, 'tokens'),
     });
-    machine = { ...createNodeMachine(settings), logger: recordingLogger(lines) };
-    node = await startNode(settings, machine, new AbortController().signal);
+    runtime = { ...createNodeRuntime(settings), logger: recordingLogger(lines) };
+    node = await startNode(settings, runtime, new AbortController().signal);
   });
 
   afterEach(async () => {
@@ -119,7 +119,7 @@ describe('reloading the tokens file', () => {
 
   function reloadTokens(text: string): void {
     writeFileSync(join(folder, 'tokens'), text);
-    machine.reload();
+    runtime.reload();
   }
 
   const get = (path: string, token: string) =>
@@ -131,11 +131,11 @@ describe('reloading the tokens file', () => {
 
   it('applies a changed file and ignores an invalid or missing one', async () => {
     reloadTokens(`${adminEntry}fresh dora read\n`);
-    machine.reload();
+    runtime.reload();
     expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
     reloadTokens('s3cret without-a-role\n');
     rmSync(join(folder, 'tokens'));
-    machine.reload();
+    runtime.reload();
     expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
     expect(events()).toEqual(['tokens-reloaded', 'tokens-reload-failed', 'tokens-reload-failed']);
     expect(JSON.stringify(lines)).not.toContain('s3cret');
@@ -246,8 +246,8 @@ describe('the security of a named listener on a non-loopback address', () => {
     });
 
   it.each(['plaintext', 'tls+anonymous'])('requires insecure-listen for %s', (mode) => {
-    const machine = { logger: recordingLogger([]), readText: () => '', onReload() {} };
-    expect(() => createAuthenticator(configWith(mode), machine)).toThrow(
+    const runtime = { logger: recordingLogger([]), readText: () => '', onReload() {} };
+    expect(() => createAuthenticator(configWith(mode), runtime)).toThrow(
       /listener "outside".*insecure-listen/,
     );
   });

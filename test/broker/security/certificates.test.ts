@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { checkNodeCertificate } from '../../../broker/security/certificate-check.ts';
 import { findCertificatePath } from '../../../broker/security/certificate-path.ts';
 import { type Certificates, openCertificates } from '../../../broker/security/certificates.ts';
@@ -120,10 +120,10 @@ describe('openCertificates', () => {
   });
 
   it('serves certificates that were reloaded before the listener was created', async () => {
-    const machine = createNodeMachine(configWith({ 'log-level': 'silent' }));
+    const runtime = createNodeRuntime(configWith({ 'log-level': 'silent' }));
     install('renewed-server', 'renewed-server');
-    machine.reload();
-    const server = machine.createRpcServer(() => true);
+    runtime.reload();
+    const server = runtime.createRpcServer(() => true);
     const port = await server.listen('127.0.0.1', 0);
     const commonName = await new Promise((resolve, reject) => {
       const to = { host: '127.0.0.1', port, rejectUnauthorized: false, ALPNProtocols: ['h2'] };
@@ -211,7 +211,7 @@ describe('openCertificates', () => {
     writeFileSync(inFolder('ca.pem'), Buffer.concat(both));
     const shared = { ...twoNodes, 'tls-ca': inFolder('ca.pem'), 'tokens-file': 'tokens' };
     install('both-uses', 'both-uses');
-    const { network } = createNodeMachine(configWith({ ...shared, 'log-level': 'silent' }));
+    const { network } = createNodeRuntime(configWith({ ...shared, 'log-level': 'silent' }));
     let settle: (what: string) => void = () => undefined;
     const listener = await network.listen('127.0.0.1', 0, () => ({
       ...{ onOpen() {}, space: () => undefined, onFilled() {} },

@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createNodeMachine, type Machine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
+import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
 import type { Acl } from '../../../proto/model/acls.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
@@ -44,10 +44,10 @@ async function launch(folder: string) {
     'tls-key': pemPath('node.key'),
     'session-ms': '60000',
   });
-  const real = createNodeMachine(config);
+  const real = createNodeRuntime(config);
   const auditLines: LogLine[] = [];
   const httpPaths = new Set<string>();
-  const machine: Machine = {
+  const runtime: NodeRuntime = {
     ...real,
     auditLogger: recordingLogger(auditLines),
     createHttpServer() {
@@ -62,7 +62,7 @@ async function launch(folder: string) {
     },
   };
   return {
-    running: await startNode(config, machine, new AbortController().signal),
+    running: await startNode(config, runtime, new AbortController().signal),
     auditLines,
     httpPaths,
   };

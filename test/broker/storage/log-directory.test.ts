@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { LogConfig } from '../../../broker/storage/log-config.ts';
 import { maxConcurrentLoads } from '../../../broker/storage/log-context.ts';
-import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { LogChanges, logTables } from '../../../broker/storage/log-store.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {
   allOf,
@@ -116,7 +117,7 @@ describe('LogDirectory.damagedLogs', () => {
   it('lists logs that skip fsync (flush=os) after a power loss, until they are used again', async () => {
     const world = new LogWorld();
     const osFlushConfig: LogConfig = { ...world.config, flush: 'os' };
-    const suspects = (): LogKey[] => world.directory.damagedLogs(true);
+    const suspects = (): TopicIdPartition[] => world.directory.damagedLogs(true);
     await world.start();
     const logs = [await world.create(0), await world.create(1), await world.create(2)];
     for (const log of logs.slice(1)) log.configure(osFlushConfig);

@@ -8,7 +8,7 @@ import {
   type LogLimits,
 } from '../../../broker/storage/log-config.ts';
 import { LogDirectory } from '../../../broker/storage/log-directory.ts';
-import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { indexTables } from '../../../broker/storage/segment/index-store.ts';
 import {
@@ -16,6 +16,7 @@ import {
   nodeId,
   partitionNumber,
   storageId,
+  type TopicIdPartition,
   topicId,
 } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
@@ -37,7 +38,7 @@ const identity = {
   storageId: storageId('00000000-0000-4000-8000-00000000000b'),
 };
 
-export function keyOf(partition: number): LogKey {
+export function keyOf(partition: number): TopicIdPartition {
   return { topicId: topic, partition: partitionNumber(partition) };
 }
 
@@ -147,7 +148,7 @@ export class LogWorld {
   }
 
   /** Appends one record to each log within the same tick. */
-  async appendToEach(keys: readonly LogKey[], baseOffset: number): Promise<void> {
+  async appendToEach(keys: readonly TopicIdPartition[], baseOffset: number): Promise<void> {
     for (const { partition } of keys) this.log(partition).append([batch({ baseOffset })]);
     await this.settle();
   }

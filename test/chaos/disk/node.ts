@@ -3,11 +3,11 @@
 import { runLossyServer } from '../../support/lossy/lossy-server.ts';
 import { DiskFaultWatcher, FaultyFileSystem, faultyKeyValueOpener } from './faulty-disk.ts';
 
-await runLossyServer((machine, config) => {
-  const watcher = DiskFaultWatcher.start(machine.absolutePath(config.dataDirectory));
+await runLossyServer((runtime, config) => {
+  const watcher = DiskFaultWatcher.start(runtime.absolutePath(config.dataDirectory));
   return {
-    ...machine,
-    fileSystem: new FaultyFileSystem(machine.fileSystem, watcher),
-    keyValue: faultyKeyValueOpener(machine.keyValue, watcher),
+    ...runtime,
+    fileSystem: new FaultyFileSystem(runtime.fileSystem, watcher),
+    keyValue: faultyKeyValueOpener(runtime.keyValue, watcher),
   };
 });

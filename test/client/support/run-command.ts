@@ -27,7 +27,7 @@ export async function runSimulated(
     out: sink('out'),
     err: sink('err'),
     signal: new AbortController().signal,
-    machine: cluster.clientRuntime(),
+    runtime: cluster.clientRuntime(),
     environment: { HIGHWATER_BROKERS: cluster.addresses.join(',') },
     ...overrides,
   });

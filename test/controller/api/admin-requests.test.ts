@@ -11,7 +11,7 @@ import { loneController } from '../lone-controller.ts';
 
 /** Returns a function that forwards a DrainBroker request for broker 1. */
 function setUp() {
-  const { machine, log } = loneController();
+  const { stateMachine, log } = loneController();
   const options = {
     elections: createElectionTracker(0),
     random: new SeededRandom(1),
@@ -26,12 +26,12 @@ function setUp() {
     const result = await requests.handle(message);
     return response.decode(result.response);
   };
-  return { machine, log, drain };
+  return { stateMachine, log, drain };
 }
 
 describe('AdminRequests', () => {
   it('returns the committed revision for a retry in the same batch as its first attempt', async () => {
-    const { machine, drain } = setUp();
+    const { stateMachine, drain } = setUp();
     const results = await Promise.all([
       // This request is in flight while the others queue up.
       drain('first', false),
@@ -39,7 +39,7 @@ describe('AdminRequests', () => {
       drain('third', false),
       drain('third', false),
     ]);
-    const { revision } = machine.image;
+    const { revision } = stateMachine.image;
     expect(results.map((result) => revision - result.revision)).toEqual([1, 0, 0, 0]);
   });
 
@@ -53,7 +53,7 @@ describe('AdminRequests', () => {
   });
 
   it('does not cache an outcome for which leadership was not confirmed', async () => {
-    const { machine, log, drain } = setUp();
+    const { stateMachine, log, drain } = setUp();
     const confirm = log.confirm.bind(log);
     const deposed = new HighwaterError('NOT_CONTROLLER', 'another one leads');
     Object.assign(log, { confirm: () => Promise.reject(deposed) });
@@ -61,13 +61,13 @@ describe('AdminRequests', () => {
     Object.assign(log, { confirm });
     await drain('drain', false);
     await drain('undo', true);
-    expect(machine.image.brokers.get(nodeId(1))?.intent).toBe('serve');
+    expect(stateMachine.image.brokers.get(nodeId(1))?.intent).toBe('serve');
   });
 
   it('applies a different request that reuses the ID of a no-op request', async () => {
-    const { machine, drain } = setUp();
+    const { stateMachine, drain } = setUp();
     await drain('same', true);
     await drain('same', false);
-    expect(machine.image.brokers.get(nodeId(1))?.intent).toBe('drain');
+    expect(stateMachine.image.brokers.get(nodeId(1))?.intent).toBe('drain');
   });
 });

@@ -34,13 +34,13 @@ async function createSubscriber(
 
 describe('MetadataPublisher', () => {
   it('sends a snapshot to a starting broker but every change to a reconnecting one', async () => {
-    const machine = new MetadataStateMachine(silentLogger);
-    const publisher = new MetadataPublisher(machine, silentLogger);
-    const { log } = loneController(machine);
+    const stateMachine = new MetadataStateMachine(silentLogger);
+    const publisher = new MetadataPublisher(stateMachine, silentLogger);
+    const { log } = loneController(stateMachine);
     const changes = 2_000;
     const commitChanges = async (): Promise<void> => {
       for (let count = 0; count < changes; count++) {
-        const block = { first: machine.image.nextProducerId, count: 1 };
+        const block = { first: stateMachine.image.nextProducerId, count: 1 };
         await log.propose(encodeRecords([record('producerIdsAllocated', block)]));
       }
     };
@@ -61,7 +61,7 @@ describe('MetadataPublisher', () => {
   });
 
   it('delivers a snapshot larger than the link buffer, then the changes committed meanwhile', async () => {
-    const { machine, log } = loneController();
+    const { stateMachine, log } = loneController();
     // A few huge topics stand in for 100,000 with long names and full configs.
     const weight = 2 * 1024 * 1024;
     const config = new Map([['weight', 'x'.repeat(weight)]]);
@@ -71,8 +71,8 @@ describe('MetadataPublisher', () => {
       const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
       await log.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));
     }
-    const publisher = new MetadataPublisher(machine, silentLogger);
-    publisher.onRestored(machine.image);
+    const publisher = new MetadataPublisher(stateMachine, silentLogger);
+    publisher.onRestored(stateMachine.image);
     const seen: number[] = [];
     const { world, follower } = await createSubscriber(publisher, (image) =>
       seen.push(image.topics.size),

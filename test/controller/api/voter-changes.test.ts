@@ -153,14 +153,14 @@ function forward(path: string, request: Buffer): Promise<Buffer> {
 }
 
 function createVoterChanges({ node, member }: (typeof members)[number]): VoterChanges {
-  const { machine, log } = loneController();
+  const { stateMachine, log } = loneController();
   Object.defineProperty(log, 'isActive', { get: () => member.quorum.isActive });
   return new VoterChanges({
     configuredVoters: [],
     self: member.voter,
     quorum: member.quorum,
     queue: new DecisionQueue(log),
-    image: () => machine.image,
+    image: () => stateMachine.image,
     endpoint: node.endpoint,
     clock: world.time.clock,
     logger: silentLogger,

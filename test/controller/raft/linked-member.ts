@@ -47,7 +47,7 @@ export async function startMember(
     self: voter.id,
     store: await world.time.complete(opened, 1_000),
     transport: createLinkTransport({ endpoint: node.endpoint, clock, self: voter.id }),
-    machine: new HashMachine(),
+    stateMachine: new HashMachine(),
     clock,
     random: new SeededRandom(voter.nodeId),
     logger: silentLogger,

@@ -25,7 +25,7 @@ const nullTransport: QuorumTransport = { start() {}, setPeers() {}, send() {}, c
 async function singleVoter(voters = [1]) {
   const time = new VirtualTime();
   const storage = new MemoryKeyValueStorage();
-  const machine = new HashMachine();
+  const stateMachine = new HashMachine();
   const fatal: HighwaterError[] = [];
   const clock = time.clockFor('node 1');
   const open = storage.mount(clock).open('meta', { durability: 'synced', tables: quorumTables });
@@ -34,7 +34,7 @@ async function singleVoter(voters = [1]) {
     self: voterOf(1).id,
     store,
     transport: nullTransport,
-    machine,
+    stateMachine,
     clock,
     random: new SeededRandom(1),
     logger: silentLogger,
@@ -44,7 +44,7 @@ async function singleVoter(voters = [1]) {
   });
   quorum.start();
   await time.advance(10);
-  return { time, storage, machine, fatal, quorum };
+  return { time, storage, stateMachine, fatal, quorum };
 }
 
 /** The code that a request was rejected with. */
@@ -57,12 +57,12 @@ async function codeOf(request: Promise<unknown>): Promise<string> {
 
 describe('Quorum', () => {
   it('elects a sole voter immediately and applies proposals in order', async () => {
-    const { time, machine, quorum } = await singleVoter();
+    const { time, stateMachine, quorum } = await singleVoter();
     expect(quorum.status).toMatchObject({ role: 'leader', leader: 1, isActive: true });
     const proposed = ['a', 'b', 'c'].map((text) => quorum.propose(Buffer.from(text)));
     const indexes = await time.complete(Promise.all(proposed), 100);
     expect(indexes).toEqual([3, 4, 5]);
-    expect(machine.appliedIndex).toBe(5);
+    expect(stateMachine.appliedIndex).toBe(5);
     expect(await time.complete(quorum.readIndex(), 100)).toBe(5);
   });
 
@@ -79,13 +79,13 @@ describe('Quorum', () => {
   });
 
   it('stops after a failed flush and fails pending proposals with OUTCOME_UNKNOWN', async () => {
-    const { time, storage, machine, fatal, quorum } = await singleVoter();
-    const applied = machine.appliedIndex;
+    const { time, storage, stateMachine, fatal, quorum } = await singleVoter();
+    const applied = stateMachine.appliedIndex;
     storage.faults.add(onOperation('commit'), failWith('EIO'));
     const outcome = codeOf(quorum.propose(Buffer.from('a')));
     expect(await time.complete(outcome, 100)).toBe('OUTCOME_UNKNOWN');
     expect(fatal.map(({ code }) => code)).toEqual(['STORAGE_ERROR']);
-    expect(machine.appliedIndex).toBe(applied);
+    expect(stateMachine.appliedIndex).toBe(applied);
     expect(await codeOf(quorum.propose(Buffer.from('b')))).toBe('SHUTTING_DOWN');
   });
 

@@ -6,8 +6,8 @@ import { logIndex, term } from '../../../proto/model/offset.ts';
 /** Applies 100-byte entries to a state of constant size, and returns the snapshot indexes. */
 function snapshotIndexes(stateBytes: number, entries: number): number[] {
   const data = new Uint8Array(stateBytes);
-  const machine = { apply() {}, restore() {}, snapshot: () => data };
-  const driver = new StateMachineDriver(machine, snapshotSizes.everyBytes);
+  const stateMachine = { apply() {}, restore() {}, snapshot: () => data };
+  const driver = new StateMachineDriver(stateMachine, snapshotSizes.everyBytes);
   const head = { index: logIndex(0), term: term(1), voters: [], bytes: stateBytes, checksum: 0 };
   driver.restore({ ...head, data });
   const body = { kind: 'command', data: new Uint8Array(68) } as const;

@@ -22,12 +22,12 @@ import { loneController } from '../lone-controller.ts';
 /** A monitor with one broker, on a controller that commits immediately. */
 function startMonitor(sessionMs: number, quorum = { isActive: true }) {
   const time = new VirtualTime();
-  const { machine, log } = loneController();
+  const { stateMachine, log } = loneController();
   const epoch = brokerEpoch(revision(1));
   const unfenced = record('brokerUnfenced', { nodeId: nodeId(1), brokerEpoch: epoch });
   void log.propose(encodeRecords([unfenced]));
   const monitor = new ClusterMonitor({
-    machine,
+    stateMachine,
     queue: new DecisionQueue(log),
     isActive: () => quorum.isActive,
     clock: time.clock,
@@ -37,15 +37,15 @@ function startMonitor(sessionMs: number, quorum = { isActive: true }) {
   });
   monitor.start();
   return {
-    ...{ time, monitor, machine, log },
+    ...{ time, monitor, stateMachine, log },
     heartbeat: () => monitor.recordContact(nodeId(1), epoch),
     /** Closes the link to a process with node ID 1, by default the registered incarnation. */
-    linkDown: (incarnation = machine.image.brokers.get(nodeId(1))?.incarnationId) =>
+    linkDown: (incarnation = stateMachine.image.brokers.get(nodeId(1))?.incarnationId) =>
       monitor.onLinkDown({
         nodeId: nodeId(1),
         incarnationId: incarnation ?? incarnationId(uuid(0)),
       }),
-    isFenced: () => machine.image.brokers.get(nodeId(1))?.state === 'fenced',
+    isFenced: () => stateMachine.image.brokers.get(nodeId(1))?.state === 'fenced',
   };
 }
 
@@ -77,9 +77,9 @@ describe('ClusterMonitor', () => {
   });
 
   it('detects the death of a still-fenced new broker before its session times out', async () => {
-    const { time, monitor, machine, log } = startMonitor(2_000);
+    const { time, monitor, stateMachine, log } = startMonitor(2_000);
     await log.propose(encodeRecords([registered(2)]));
-    const starting = machine.image.brokers.get(nodeId(2));
+    const starting = stateMachine.image.brokers.get(nodeId(2));
     if (starting === undefined) throw new Error('not registered');
     monitor.recordContact(starting.nodeId, starting.brokerEpoch);
     monitor.onLinkDown(starting);
@@ -119,10 +119,10 @@ describe('ClusterMonitor', () => {
   /** Broker 1 was the leader and is fenced. Broker 2 has just reported; broker 3 has not. */
   async function electionInGracePeriod() {
     const all = startMonitor(2_000);
-    const { time, monitor, machine, log, isFenced } = all;
+    const { time, monitor, stateMachine, log, isFenced } = all;
     const others = [2, 3].map((id) => {
       void log.propose(encodeRecords([registered(id)]));
-      const other = { nodeId: nodeId(id), brokerEpoch: brokerEpoch(machine.image.revision) };
+      const other = { nodeId: nodeId(id), brokerEpoch: brokerEpoch(stateMachine.image.revision) };
       void log.propose(encodeRecords([record('brokerUnfenced', other)]));
       return other;
     });
@@ -130,7 +130,8 @@ describe('ClusterMonitor', () => {
     await time.advance(1_000);
     for (const other of others) monitor.recordContact(other.nodeId, other.brokerEpoch);
     while (!isFenced()) await time.advance(1);
-    const partition = () => machine.image.topics.get(theTopic)?.partitions.get(partitionNumber(0));
+    const partition = () =>
+      stateMachine.image.topics.get(theTopic)?.partitions.get(partitionNumber(0));
     const [second] = others;
     const lost = partition();
     if (second === undefined || lost === undefined) throw new Error('no such partition');

@@ -62,18 +62,18 @@ describe('controller request queue', () => {
   });
 
   it('commits a change with 200,000 records and events', async () => {
-    const { machine, log } = loneController();
+    const { stateMachine, log } = loneController();
     const stamped = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), storageStamp: 7 };
     const event = { kind: 'broker-fenced', subject: 'broker 1', reason: '', evidence: {} } as const;
     const many = 200_000;
     const records = Array.from({ length: many }, () => record('brokerStamped', stamped));
     const events = Array.from({ length: many }, () => event);
     await new DecisionQueue(log).decide(() => decided('done', records, events));
-    expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(7);
+    expect(stateMachine.image.brokers.get(nodeId(1))?.storageStamp).toBe(7);
   });
 
   it('commits the rest of a batch when one decision throws or produces invalid records', async () => {
-    const { machine, log } = loneController();
+    const { stateMachine, log } = loneController();
     const queue = new DecisionQueue(log);
     const stamp = (node: number, storageStamp: number) => () => {
       const stamped = { nodeId: nodeId(node), brokerEpoch: brokerEpoch(1), storageStamp };
@@ -90,7 +90,7 @@ describe('controller request queue', () => {
       ),
     );
     expect(await Promise.all(outcomes)).toEqual(['done', 'done', 'INTERNAL', 'INTERNAL', 'done']);
-    expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(4);
+    expect(stateMachine.image.brokers.get(nodeId(1))?.storageStamp).toBe(4);
   });
 
   it('lets a broker heartbeat overtake a series of slow admin requests', async () => {

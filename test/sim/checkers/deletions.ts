@@ -3,7 +3,8 @@
  * record deleted the topic or unassigned the replica. Quarantined logs are never removed (S26). The
  * checker watches disk operations, so it covers every code path that removes a folder.
  */
-import { type LogKey, logName, parseLogName } from '../../../broker/storage/log-key.ts';
+import { logName, parseLogName } from '../../../broker/storage/log-key.ts';
+import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Checker, Violation, type World } from '../world.ts';
 
 /** A node whose disk is watched. */
@@ -23,7 +24,7 @@ interface Removal {
   readonly kind: string;
   readonly path: string;
   /** Undefined for the logs folder and for the quarantine, which must never be removed. */
-  readonly key: LogKey | undefined;
+  readonly key: TopicIdPartition | undefined;
 }
 
 const logFolder = /\/logs\/([^/]+)$/;

@@ -1,6 +1,5 @@
 /** Checks every change to the bucket, and every replica's local start, against S37 to S40. */
 
-import type { LogKey } from '../../../broker/storage/log-key.ts';
 import {
   decodeBlockBatches,
   decodeManifest,
@@ -9,7 +8,7 @@ import {
 } from '../../../broker/tiering/bucket-format.ts';
 import { extentsFrom } from '../../../broker/tiering/core/manifest.ts';
 import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
-import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicIdPartition, topicId } from '../../../proto/model/ids.ts';
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
@@ -148,7 +147,7 @@ export class TieringChecker implements Checker {
   }
 }
 
-interface BucketKey extends LogKey {
+interface BucketKey extends TopicIdPartition {
   readonly partitionKey: string;
 }
 

@@ -1,6 +1,6 @@
 /** The nodes and networks of a simulated cluster, with queries over their combined state. */
 
-import type { Machine } from '../../../broker/main/machine.ts';
+import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { Authenticator } from '../../../broker/security/authenticator.ts';
 import { parseRole } from '../../../broker/security/core/acl-index.ts';
@@ -119,7 +119,7 @@ export class SimCluster {
     name: string,
     skew?: VirtualClockOptions,
   ): ClientRuntime & { readonly clock: VirtualClock } {
-    const random: Machine['random'] = this.world.random.fork(name);
+    const random: NodeRuntime['random'] = this.world.random.fork(name);
     const clock = this.world.time.clockFor(name, skew);
     this.#clientClocks.set(name, clock);
     return { clock, random, connector: this.rpc.host(name, clock).connector };

@@ -2,8 +2,9 @@
  * Runs the production node, as `highwater server` starts it, on virtual time with an in-memory disk
  * and network. The node can be killed, paused or shut down, and can lose power or its disk.
  */
-import type { Machine } from '../../../broker/main/machine.ts';
+
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
@@ -29,7 +30,7 @@ export interface SimNodeOptions {
   readonly crashMode: 'prefix' | 'random';
   readonly bucket?: MemoryBucket | undefined;
   /** Overrides of the product's internal limits. */
-  readonly bounds?: Partial<Machine>;
+  readonly bounds?: Partial<NodeRuntime>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
   readonly clockRate: number;
   readonly wallSkewMs: number;
@@ -138,8 +139,8 @@ export class SimNode {
       wallSkewMs: this.#options.wallSkewMs,
     });
     this.#clock = clock;
-    const machine = { ...this.#machine(clock, random), logRandom: random.fork('logs') };
-    clock.soon(() => void this.#run(machine, clock));
+    const runtime = { ...this.#runtime(clock, random), logRandom: random.fork('logs') };
+    clock.soon(() => void this.#run(runtime, clock));
   }
 
   /** SIGKILL: the page cache stays, connections are closed by the machine. */
@@ -249,11 +250,11 @@ export class SimNode {
     return true;
   }
 
-  async #run(machine: Machine, clock: VirtualClock): Promise<void> {
+  async #run(runtime: NodeRuntime, clock: VirtualClock): Promise<void> {
     const parsed = parseNodeConfig(this.#settings());
     if ('errors' in parsed) throw new Error(parsed.errors.join('; '));
     try {
-      const running = await startNode(parsed.config, machine, new AbortController().signal);
+      const running = await startNode(parsed.config, runtime, new AbortController().signal);
       if (clock.isStopped) return;
       this.running = running;
       this.#onFatalError(await running.failed, clock);
@@ -292,7 +293,7 @@ export class SimNode {
     ]);
   }
 
-  #machine(clock: VirtualClock, random: Machine['random']): Machine {
+  #runtime(clock: VirtualClock, random: NodeRuntime['random']): NodeRuntime {
     const logger = createTraceLogger(this.#world, this.id, clock);
     const { bounds } = this.#options;
     return {

@@ -83,7 +83,7 @@ export function quorumProgram(program: QuorumProgram): (host: Host) => Promise<v
         member,
         program.world,
       ),
-      machine: member.replica,
+      stateMachine: member.replica,
       clock: host.clock,
       random: host.random,
       logger: createTraceLogger(program.world, member),

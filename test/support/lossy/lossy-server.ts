@@ -2,16 +2,16 @@
 
 import { serve, serverCommand } from '../../../broker/cli/server-command.ts';
 import { loadConfig } from '../../../broker/main/config.ts';
-import { createNodeMachine, type Machine } from '../../../broker/main/machine.ts';
+import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { Command } from '../../../client/cli/command.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { LossyFileSystem } from './lossy-file-system.ts';
 import { lossyKeyValueOpener } from './lossy-key-value.ts';
 
-/** Runs this process's command line. `customize` can add further faults to the machine. */
+/** Runs this process's command line. `customize` can add further faults to the runtime. */
 export async function runLossyServer(
-  customize: (machine: Machine, config: NodeConfig) => Machine = (machine) => machine,
+  customize: (runtime: NodeRuntime, config: NodeConfig) => NodeRuntime = (runtime) => runtime,
 ): Promise<void> {
   const stop = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(name, () => stop.abort(name));
@@ -20,7 +20,7 @@ export async function runLossyServer(
     ...serverCommand,
     run(context) {
       const config = loadConfig(context);
-      const real = createNodeMachine(config, process.env);
+      const real = createNodeRuntime(config, process.env);
       const lossy = {
         ...real,
         fileSystem: new LossyFileSystem(real.fileSystem),

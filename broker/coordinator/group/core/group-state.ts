@@ -9,10 +9,10 @@
  */
 
 import {
-  type PartitionNumber,
   type ProducerId,
   partitionNumber,
   type TopicId,
+  type TopicIdPartition,
 } from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
@@ -21,11 +21,6 @@ export type AssignorName = 'uniform' | 'range';
 
 /** A partition as the key of a map: `<topic id>/<number>`. */
 export type PartitionKey = `${TopicId}/${number}`;
-
-export interface PartitionId {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
-}
 
 /** One group. Only `replay` changes it. */
 export interface GroupState {
@@ -294,7 +289,7 @@ export function partitionKey(topicId: TopicId, partition: number): PartitionKey 
   return `${topicId}/${partition}`;
 }
 
-export function parsePartitionKey(key: PartitionKey): PartitionId {
+export function parsePartitionKey(key: PartitionKey): TopicIdPartition {
   const slash = key.lastIndexOf('/');
   return {
     topicId: key.slice(0, slash) as TopicId,

@@ -7,17 +7,13 @@ import {
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import type { OffsetRange } from '../../../../proto/model/delivery.ts';
 import { groupBy } from '../../../../proto/model/group-by.ts';
-import type { PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
+import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../../proto/model/ids.ts';
 import { isOperationalError } from '../../../../proto/rpc/handler-errors.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { maxFetchWaitMs } from '../../../api/fetch/delayed-fetch.ts';
 import type { QueueWorker } from '../../../api/queue/delivery-api.ts';
 import { errorToFailure, type Failure, type RequestContext } from '../../../api/request.ts';
-import {
-  type PartitionId,
-  type PartitionKey,
-  partitionKey,
-} from '../../../coordinator/group/core/group-state.ts';
+import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { fetchError, type KafkaError, kafkaError } from '../errors.ts';
 import { LeaderHints, lookupError, resultReader } from '../partitions.ts';
 import type { KafkaRouter } from '../router.ts';
@@ -30,7 +26,7 @@ type AcknowledgeRequest = RequestOf<typeof shareAcknowledgeApi>;
 type Response = ResponseOf<typeof shareFetchApi>;
 type PartitionResponse = ElementOf<ElementOf<Response['responses']>['partitions']>;
 
-interface ListedPartition extends PartitionId {
+interface ListedPartition extends TopicIdPartition {
   readonly batches: readonly AcknowledgementBatch[];
 }
 
@@ -165,7 +161,7 @@ class ShareExchange {
     }
   }
 
-  async #receive(partitions: readonly PartitionId[], request: FetchRequest): Promise<void> {
+  async #receive(partitions: readonly TopicIdPartition[], request: FetchRequest): Promise<void> {
     try {
       const response = await this.#api.delivery.receive(this.#context, {
         partitions,
@@ -202,7 +198,7 @@ class ShareExchange {
   }
 
   #fail(
-    partitions: readonly PartitionId[],
+    partitions: readonly TopicIdPartition[],
     failure: Failure,
     toFields = (error: KafkaError): PartitionResponse => error,
   ): void {
@@ -212,7 +208,7 @@ class ShareExchange {
       this.#report(partition, { currentLeader, ...toFields(error) });
   }
 
-  #report({ topicId, partition }: PartitionId, fields: PartitionResponse): void {
+  #report({ topicId, partition }: TopicIdPartition, fields: PartitionResponse): void {
     const key = partitionKey(topicId, partition);
     const result = this.#results.get(key) ?? {
       topicId,
@@ -242,7 +238,7 @@ function releaser(
 }
 
 /** Neither part needs validation: a malformed one is looked up and not found, like any other. */
-function toPartitionId(topicId: string, index: number): PartitionId {
+function toPartitionId(topicId: string, index: number): TopicIdPartition {
   return { topicId: topicId as TopicId, partition: index as PartitionNumber };
 }
 

@@ -4,14 +4,11 @@
  * that opened it.
  */
 
+import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { type BudgetAccount, MemoryBudget } from '../../../../proto/runtime/memory-budget.ts';
 import type { QueueWorker } from '../../../api/queue/delivery-api.ts';
-import {
-  type PartitionId,
-  type PartitionKey,
-  partitionKey,
-} from '../../../coordinator/group/core/group-state.ts';
+import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { type KafkaError, kafkaError } from '../errors.ts';
 import type { KafkaPeer } from '../router.ts';
 
@@ -28,7 +25,7 @@ const connectionShare = 1 / 8;
 type Owner = Pick<KafkaPeer, 'serial' | 'closed'>;
 
 interface Session {
-  readonly partitions: Map<PartitionKey, PartitionId>;
+  readonly partitions: Map<PartitionKey, TopicIdPartition>;
   readonly account: BudgetAccount;
   /** The keys of all sessions of the same connection. */
   readonly siblings: Set<string>;
@@ -39,8 +36,8 @@ interface Session {
 /** One request's effect on its session. */
 export interface SessionStep {
   readonly epoch: number;
-  readonly added: readonly PartitionId[];
-  readonly forgotten: readonly PartitionId[];
+  readonly added: readonly TopicIdPartition[];
+  readonly forgotten: readonly TopicIdPartition[];
 }
 
 export class ShareSessions {
@@ -73,7 +70,7 @@ export class ShareSessions {
   advance(
     worker: QueueWorker,
     { epoch, added, forgotten }: SessionStep,
-  ): PartitionId[] | KafkaError {
+  ): TopicIdPartition[] | KafkaError {
     const key = keyOf(worker);
     const session = this.#sessions.get(key);
     if (session === undefined)

@@ -13,7 +13,7 @@ import {
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
+import type { NodeId, TopicIdPartition } from '../../../../proto/model/ids.ts';
 import type { EventDraft } from '../decision.ts';
 import {
   countsInElections,
@@ -91,12 +91,7 @@ export interface FencesState {
    * Each broker's remaining ISR memberships as of the last full scan. This is only a cache: the
    * final batch always scans again.
    */
-  readonly remaining: Map<NodeId, readonly PartitionRef[]>;
-}
-
-interface PartitionRef {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
+  readonly remaining: Map<NodeId, readonly TopicIdPartition[]>;
 }
 
 export function createFences(batchSize: number): FencesState {
@@ -169,6 +164,6 @@ function filterInIsr(hosted: readonly HostedPartition[], node: NodeId): HostedPa
   return hosted.filter(({ partition }) => partition.isr.includes(node));
 }
 
-function toRef({ topic, partition }: HostedPartition): PartitionRef {
+function toRef({ topic, partition }: HostedPartition): TopicIdPartition {
   return { topicId: topic.topicId, partition: partition.partition };
 }

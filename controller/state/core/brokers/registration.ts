@@ -15,9 +15,8 @@ import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
   NodeId,
-  PartitionNumber,
   StorageId,
-  TopicId,
+  TopicIdPartition,
 } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { type NamedAddress, validateListeners } from '../../../../proto/model/listeners.ts';
@@ -46,7 +45,7 @@ export interface Registration {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
-  readonly damaged: readonly { readonly topicId: TopicId; readonly partition: PartitionNumber }[];
+  readonly damaged: readonly TopicIdPartition[];
 }
 
 /** `'revision'` stands for the revision at which the registration commits, not yet known. */

@@ -9,8 +9,8 @@ import {
   metricsAccessCheck,
   readOnlyReason,
 } from '../../../../broker/listeners/http/access.ts';
-import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { AccessControl } from '../../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../../broker/security/audit-log.ts';
 import { tokenAuthenticator } from '../../../../broker/security/token-authenticator.ts';
@@ -109,11 +109,11 @@ describe('HTTP access control of a node', () => {
       ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
       ...{ 'insecure-listen': 'true', dashboard: 'on' },
     });
-    const machine = createNodeMachine(settings);
-    const server = machine.createHttpServer();
+    const runtime = createNodeRuntime(settings);
+    const server = runtime.createHttpServer();
     // Simulates a container port that is published on the host's loopback interface.
     const published = { ...server, listen: () => server.listen('127.0.0.1', 0) };
-    const contained = { ...machine, createHttpServer: () => published };
+    const contained = { ...runtime, createHttpServer: () => published };
     const node = await startNode(settings, contained, new AbortController().signal);
     const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
     const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createNodeMachine, type NodeMachine } from '../../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../../broker/main/node.ts';
+import { createNodeRuntime, type ProcessRuntime } from '../../../../broker/main/node-runtime.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 
 const pem = (name: string) =>
@@ -19,7 +19,7 @@ const keyPair = (name: string) => ({
 });
 const ca = readFileSync(pem('authority'));
 let folder: string;
-let machine: NodeMachine;
+let runtime: ProcessRuntime;
 let node: RunningNode;
 
 beforeEach(async () => {
@@ -33,8 +33,8 @@ beforeEach(async () => {
     ...{ 'tls-cert': join(folder, 'node.pem'), 'tls-key': join(folder, 'node.key') },
     'tls-ca': join(folder, 'ca.pem'),
   });
-  machine = createNodeMachine(settings);
-  node = await startNode(settings, machine, new AbortController().signal);
+  runtime = createNodeRuntime(settings);
+  node = await startNode(settings, runtime, new AbortController().signal);
 });
 
 afterEach(async () => {
@@ -89,7 +89,7 @@ describe('TLS listeners', () => {
 
   it('serves a reloaded certificate', async () => {
     install('renewed-server');
-    machine.reload();
+    runtime.reload();
     const socket = tls.connect({ ...endpoint(), rejectUnauthorized: false });
     await once(socket, 'secureConnect');
     expect(socket.getPeerCertificate().subject.CN).toBe('renewed');
@@ -114,7 +114,7 @@ describe('TLS listeners', () => {
           join(folder, 'ca.pem'),
           Buffer.concat([ca, readFileSync(pem('uses-authority'))]),
         );
-        machine.reload();
+        runtime.reload();
         Object.assign(credentials, keyPair('both-uses'));
       }
       const socket = tls.connect({
@@ -137,7 +137,7 @@ describe('TLS listeners', () => {
     async (name) => {
       const both = Buffer.concat([ca, readFileSync(pem('uses-authority'))]);
       writeFileSync(join(folder, 'ca.pem'), both);
-      machine.reload();
+      runtime.reload();
       const protocols = name === 'grpc' ? { ALPNProtocols: ['h2'] } : {};
       for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
         const credentials = {

@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { encodeRequest } from '../../../../proto/kafka/envelope.ts';
 import { createTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
@@ -81,14 +81,14 @@ describe('Kafka clients on a port that requires authentication', () => {
       'tokens-file': tokensFile,
       ...settings,
     });
-    const machine = createNodeMachine(config);
-    const node = await startNode(config, machine, new AbortController().signal);
+    const runtime = createNodeRuntime(config);
+    const node = await startNode(config, runtime, new AbortController().signal);
     onTestFinished(async () => {
       await node.kill();
       rmSync(folder, { recursive: true });
     });
     await expect.poll(() => node.readiness.isReady).toBe(true);
-    return { address: node.addresses.grpc, machine, tokensFile };
+    return { address: node.addresses.grpc, runtime, tokensFile };
   }
 
   it('can only negotiate versions, in small requests, without credentials', async () => {
@@ -102,7 +102,7 @@ describe('Kafka clients on a port that requires authentication', () => {
   });
 
   it('are served with a listed certificate, until it is removed from the list', async () => {
-    const { address, machine, tokensFile } = await startSecured(
+    const { address, runtime, tokensFile } = await startSecured(
       'cert:O=example,CN=alice alice admin',
       {
         'tls-cert': pemPath('server'),
@@ -115,7 +115,7 @@ describe('Kafka clients on a port that requires authentication', () => {
     using kafka = await KafkaTestClient.connect(address, tls);
     expect((await kafka.send(metadataApi, 12, {})).brokers).toHaveLength(1);
     writeFileSync(tokensFile, 'secret anna admin');
-    machine.reload();
+    runtime.reload();
     await expect(kafka.send(metadataApi, 12, {})).rejects.toMatchObject(lost);
     using unlisted = await KafkaTestClient.connect(address, tls);
     await expect(unlisted.send(metadataApi, 12, {})).rejects.toMatchObject(lost);

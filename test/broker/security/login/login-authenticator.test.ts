@@ -136,7 +136,7 @@ describe('passwords', () => {
         'super-user-password': password,
         ...settings,
       });
-      const access = createAccessControl(config, node.machine, {
+      const access = createAccessControl(config, node.runtime, {
         image: () => emptyImage,
         clusterId: () => 'cluster',
       });
@@ -220,7 +220,7 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
     const token = await issue();
     expect(await statusOf(token)).toBe(200);
     await provider.issuer.keys.generate('ES256', { kid: 'reused' });
-    node.machine.reload();
+    node.runtime.reload();
     await expect.poll(() => statusOf(token), patiently).toBe(401);
   });
 
@@ -240,7 +240,7 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
     const feed = ended(await node.fetch('/api/live', `Bearer ${ofKnownKey}`));
 
     await startProvider();
-    node.machine.reload();
+    node.runtime.reload();
     await feed;
     expect(await isServed(kafka)).toBe(false);
     expect(await statusOf(await issue())).toBe(200);

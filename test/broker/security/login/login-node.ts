@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { connect } from '../../../../client/connect.ts';
 import type { CredentialOptions } from '../../../../client/connection/credentials.ts';
 import {
@@ -29,8 +29,8 @@ export async function startLoginNode(settings: Readonly<Record<string, string>> 
     ...settings,
   });
   const logLines: LogLine[] = [];
-  const machine = { ...createNodeMachine(config), logger: recordingLogger(logLines) };
-  const running = await startNode(config, machine, new AbortController().signal);
+  const runtime = { ...createNodeRuntime(config), logger: recordingLogger(logLines) };
+  const running = await startNode(config, runtime, new AbortController().signal);
   const { grpc: address, http } = running.addresses;
   const open = (credentials: CredentialOptions) =>
     connect({ brokers: [address], logger: false, ...credentials });
@@ -45,7 +45,7 @@ export async function startLoginNode(settings: Readonly<Record<string, string>> 
     address,
     root,
     running,
-    machine,
+    runtime,
     logLines,
     connect: open,
     connectKafka: () => KafkaTestClient.connect(address),

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createNodeMachine } from '../../../../broker/main/machine.ts';
 import { startNode } from '../../../../broker/main/node.ts';
+import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { openObjectStore } from '../../../../broker/tiering/object-store/open.ts';
 import { parseStorageUrl } from '../../../../proto/model/storage-url.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
@@ -35,7 +35,7 @@ async function startAndStopNode(url: string): Promise<void> {
   onTestFinished(dispose);
   const config = singleNodeConfig(root, { 'remote-storage': url });
   await (
-    await startNode(config, createNodeMachine(config, environment), new AbortController().signal)
+    await startNode(config, createNodeRuntime(config, environment), new AbortController().signal)
   ).kill();
 }
 

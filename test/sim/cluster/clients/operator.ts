@@ -6,6 +6,7 @@
 import { type Client, openClient } from '../../../../client/client.ts';
 import { targetReplicas } from '../../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import type { TopicPartition } from '../../../../proto/model/ids.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import type { DeletedRecordsChecker } from '../../checkers/durability.ts';
 import { choose } from '../../world.ts';
@@ -13,11 +14,6 @@ import type { PlacedPartition, SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm, TopicPlan } from '../swarm.ts';
 
 const callOptions = { timeoutMs: 5_000 };
-
-interface Target {
-  readonly topic: string;
-  readonly partition: number;
-}
 
 export class SimOperator {
   readonly #cluster: SimCluster;
@@ -111,7 +107,7 @@ export class SimOperator {
   /**
    * Requests the same successor with a short timeout, so that an aborted transfer is soon retried.
    */
-  async #retryTransfer(target: Target): Promise<unknown> {
+  async #retryTransfer(target: TopicPartition): Promise<unknown> {
     const state = this.#find(target)?.state;
     const leader = state?.replicas.find((node) => node !== state.leader);
     if (leader === undefined || state?.successor !== undefined) return this.#keepBusy(target);
@@ -121,7 +117,7 @@ export class SimOperator {
   }
 
   /** Makes a harmless change. The controller only batches requests that queue behind a commit. */
-  #keepBusy({ topic }: Target): Promise<unknown> {
+  #keepBusy({ topic }: TopicPartition): Promise<unknown> {
     const config = { 'delete.retention.ms': 1e9 + this.#random.below(1e9) };
     return this.#attempt('keep busy', () =>
       this.#client?.admin.alterTopic(topic, config, { timeoutMs: 100 }),
@@ -131,7 +127,7 @@ export class SimOperator {
   /**
    * Transfers leadership to a random ISR member, with a short timeout to keep transfers frequent.
    */
-  async #transferLeadership(target: Target): Promise<unknown> {
+  async #transferLeadership(target: TopicPartition): Promise<unknown> {
     const state = this.#find(target)?.state;
     const others = state?.isr.filter((node) => node !== state.leader) ?? [];
     if (others.length === 0 || state?.successor !== undefined) return undefined;
@@ -140,7 +136,7 @@ export class SimOperator {
   }
 
   /** Starts, cancels or replaces a reassignment, keeping enough replicas for this run's faults. */
-  async #reassign(target: Target, brokers: readonly number[]): Promise<unknown> {
+  async #reassign(target: TopicPartition, brokers: readonly number[]): Promise<unknown> {
     const admin = this.#client?.admin;
     const reassign = (action: string, replicas: readonly number[]): Promise<boolean> =>
       this.#attempt(action, () => admin?.reassign(target, replicas, callOptions));
@@ -183,13 +179,13 @@ export class SimOperator {
     return this.#minReplicas + this.#random.below(Math.max(1, max - this.#minReplicas + 1));
   }
 
-  #find({ topic, partition }: Target): PlacedPartition | undefined {
+  #find({ topic, partition }: TopicPartition): PlacedPartition | undefined {
     return this.#cluster
       .partitions()
       .find((placed) => placed.topic.name === topic && placed.state.partition === partition);
   }
 
-  async #delete(target: Target): Promise<void> {
+  async #delete(target: TopicPartition): Promise<void> {
     const partitionKey = `${this.#find(target)?.topic.topicId}/${target.partition}`;
     const before = this.#deletable(target);
     const response = await this.#client?.admin.deleteRecords({ ...target, before }, callOptions);
@@ -198,7 +194,7 @@ export class SimOperator {
   }
 
   /** Picks the offset to delete up to: usually the high watermark, otherwise a random lower one. */
-  #deletable(target: Target): bigint {
+  #deletable(target: TopicPartition): bigint {
     const found = this.#find(target);
     const { topicId } = found?.topic ?? {};
     if (found === undefined || topicId === undefined) return 0n;

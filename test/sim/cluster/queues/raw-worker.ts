@@ -1,6 +1,5 @@
 /** A worker that makes single calls, without the retries, renewals and routing of the real client. */
 
-import type { PartitionId } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { TransactionRef } from '../../../../broker/coordinator/transaction/core/transaction-state.ts';
 import type { Transaction } from '../../../../client/producer/transaction.ts';
 import {
@@ -9,6 +8,7 @@ import {
 } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import type { Acknowledgement, Disposition } from '../../../../proto/model/delivery.ts';
 import { HighwaterError, isErrorCode } from '../../../../proto/model/errors.ts';
+import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import type { Offset } from '../../../../proto/model/offset.ts';
 import { batchHeaders, crcMatches } from '../../../../proto/records/batch-header.ts';
@@ -35,11 +35,11 @@ export class RawWorker {
   receivedBytes = 0;
   readonly #cluster: SimCluster;
   readonly #identity: { readonly queue: string; readonly memberId: string };
-  readonly #partition: PartitionId;
+  readonly #partition: TopicIdPartition;
   readonly #connector: RpcConnector;
   readonly #channels = new Map<number, RpcChannel>();
 
-  constructor(cluster: SimCluster, queue: string, memberId: string, partition: PartitionId) {
+  constructor(cluster: SimCluster, queue: string, memberId: string, partition: TopicIdPartition) {
     this.#cluster = cluster;
     this.#identity = { queue, memberId };
     this.#partition = partition;

@@ -2,7 +2,7 @@
 
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
-import { partitionNumber } from '../../../../proto/model/ids.ts';
+import { partitionNumber, type TopicPartition } from '../../../../proto/model/ids.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
@@ -16,13 +16,7 @@ export class KafkaConnections {
     this.#cluster = cluster;
   }
 
-  leaderOf({
-    topic,
-    partition,
-  }: {
-    readonly topic: string;
-    readonly partition: number;
-  }): number | undefined {
+  leaderOf({ topic, partition }: TopicPartition): number | undefined {
     return topicNamed(this.#cluster.image, topic)?.partitions.get(partitionNumber(partition))
       ?.leader;
   }

@@ -1,6 +1,6 @@
 /**
- * `Machine` is everything that a node needs from its environment: clock, disk, network and logging.
- * `createNodeMachine` builds the real one; tests and the simulator substitute their own.
+ * `NodeRuntime` is everything that a node needs from its environment: clock, disk, network and logging.
+ * `createNodeRuntime` builds the real one; tests and the simulator substitute their own.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -48,7 +48,7 @@ import { openObjectStore } from '../tiering/object-store/open.ts';
 import type { TieringLimits } from '../tiering/tiering-context.ts';
 import { shareOpenFiles } from './resource-limits.ts';
 
-export interface Machine {
+export interface NodeRuntime {
   readonly clock: Clock;
   readonly random: Random;
   readonly fileSystem: FileSystem;
@@ -100,18 +100,18 @@ export interface Machine {
   flushLog(): void;
 }
 
-/** The machine of a real process. */
-export interface NodeMachine extends Machine {
+/** The runtime of a real process. */
+export interface ProcessRuntime extends NodeRuntime {
   createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): GrpcServer;
   /** Reloads the certificates and the tokens file if they have changed. */
   reload(): void;
 }
 
-export function createNodeMachine(
+export function createNodeRuntime(
   config: NodeConfig,
   environment: Readonly<Record<string, string | undefined>> = {},
   clock: Clock = nodeClock,
-): NodeMachine {
+): ProcessRuntime {
   const { logger: rootLogger, flush } = pinoLogger(config.logLevel);
   const logger = rootLogger.with({ node: config.nodeId });
   const threads = environment['UV_THREADPOOL_SIZE'];

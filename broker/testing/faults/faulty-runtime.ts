@@ -1,9 +1,13 @@
-/** A `Machine` that lets an unmodified in-process node be paused, isolated, slowed and killed. */
+/** A `NodeRuntime` that lets an unmodified in-process node be paused, isolated, slowed and killed. */
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { createNodeMachine, type Machine, type NodeMachine } from '../../main/machine.ts';
+import {
+  createNodeRuntime,
+  type NodeRuntime,
+  type ProcessRuntime,
+} from '../../main/node-runtime.ts';
 import { GatedNetwork } from './gated-network.ts';
 import { gatedRpcServer } from './gated-rpc-server.ts';
 import { InputGate } from './input-gate.ts';
@@ -22,21 +26,21 @@ export interface FaultInjector {
   afterKill(): Promise<void>;
 }
 
-export function createFaultyMachine(config: NodeConfig): {
-  readonly machine: Machine;
+export function createFaultyRuntime(config: NodeConfig): {
+  readonly runtime: NodeRuntime;
   readonly faults: FaultInjector;
 } {
   const clock = new PausableClock(nodeClock);
-  const base = createNodeMachine(config, process.env, clock);
+  const base = createNodeRuntime(config, process.env, clock);
   const gate = new InputGate(nodeClock);
   const network = new GatedNetwork(base.network, gate, nodeClock);
   const files = new KillableFileSystem(base.fileSystem);
-  const servers = new Set<ReturnType<NodeMachine['createRpcServer']>>();
+  const servers = new Set<ReturnType<ProcessRuntime['createRpcServer']>>();
   const isolate = (isIsolated: boolean): void => {
     network.isolate(isIsolated);
     for (const server of servers) server.setUnreachable(isIsolated);
   };
-  const machine: Machine = {
+  const runtime: NodeRuntime = {
     ...base,
     network,
     fileSystem: files.fileSystem,
@@ -67,7 +71,7 @@ export function createFaultyMachine(config: NodeConfig): {
       return files.end();
     },
   };
-  return { machine, faults };
+  return { runtime, faults };
 }
 
 /**

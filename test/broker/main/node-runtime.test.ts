@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { putOf } from '../../proto/runtime/key-value.conformance.ts';
@@ -9,7 +9,7 @@ import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { singleNodeConfig } from './single-node.ts';
 
-describe('createNodeMachine', () => {
+describe('createNodeRuntime', () => {
   it('times out a meta store commit after twice disk-stall-ms', async ({ onTestFinished }) => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
@@ -19,7 +19,7 @@ describe('createNodeMachine', () => {
       return { cancel() {} };
     };
     const settings = singleNodeConfig(root, { 'disk-stall-ms': '60000' });
-    const { keyValue } = createNodeMachine(settings, {}, { ...nodeClock, after });
+    const { keyValue } = createNodeRuntime(settings, {}, { ...nodeClock, after });
     const store = await keyValue.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
     await expect(store.commit([putOf('key', 'value')])).rejects.toThrow(
       'flush timed out after 120000 ms',
@@ -65,7 +65,7 @@ describe('file I/O thread pool', () => {
     'runs at most $flushes flushes at once with UV_THREADPOOL_SIZE=$threads',
     async ({ threads, flushes }) => {
       const { root, dispose } = await scratch();
-      const { fileSystem } = createNodeMachine(singleNodeConfig(root), {
+      const { fileSystem } = createNodeRuntime(singleNodeConfig(root), {
         UV_THREADPOOL_SIZE: threads,
       });
       const file = await fileSystem.open(`${root}/file`, 'create');
