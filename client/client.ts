@@ -4,6 +4,7 @@ import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, TopicPartition } from '../proto/model/ids.ts';
+import { abortError } from '../proto/runtime/abort.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
@@ -38,7 +39,6 @@ import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
 import type { RecordOf, Topic } from './typed/topic.ts';
 import { formatValue, isHostPort } from './validation.ts';
-import { abortError } from './waiting.ts';
 
 /** Options for connecting to a cluster. */
 export interface ClientOptions extends CredentialOptions {

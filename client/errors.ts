@@ -1,7 +1,6 @@
 /** Classifies failures, and combines those of individual attempts into the error a caller sees. */
 import { inspect } from 'node:util';
-import type { Failure } from '../proto/generated/highwater/v1/common.ts';
-import { asMaybeWritten, HighwaterError, isErrorCode } from '../proto/model/errors.ts';
+import { asMaybeWritten, HighwaterError } from '../proto/model/errors.ts';
 
 /**
  * Thrown by a handler to skip its remaining retries. The record goes straight to the dead-letter
@@ -45,18 +44,6 @@ export function moreInformativeError(
 
 function isNoResponse({ code }: HighwaterError): boolean {
   return code === 'CONNECTION_LOST' || code === 'DEADLINE_EXCEEDED';
-}
-
-/** Converts a wire failure. A code from a newer broker becomes INTERNAL, with `facts.code` set. */
-export function failureToError(failure: Failure): HighwaterError {
-  const outcome = failure.maybeWritten ? 'maybe-written' : 'not-written';
-  const facts = Object.fromEntries(failure.facts);
-  if (isErrorCode(failure.code))
-    return new HighwaterError(failure.code, failure.message, { facts, outcome });
-  return new HighwaterError('INTERNAL', failure.message, {
-    facts: { ...facts, code: failure.code },
-    outcome,
-  });
 }
 
 /** Limits the cause chain, which may be circular. */

@@ -1,40 +1,12 @@
 /** Waiting with deadlines and abort signals. An aborted wait rejects with CANCELLED. */
 import { HighwaterError } from '../proto/model/errors.ts';
-import { listenForAbort } from '../proto/runtime/abort.ts';
+import { abortError, listenForAbort } from '../proto/runtime/abort.ts';
 import type { Clock } from '../proto/runtime/clock.ts';
 
 export interface WaitOptions {
   readonly clock: Clock;
   readonly deadlineMs: number;
   readonly signal?: AbortSignal | undefined;
-}
-
-/** The error for an operation that was aborted before anything was sent. */
-export function abortError(signal: AbortSignal): HighwaterError {
-  return new HighwaterError('CANCELLED', 'the operation was aborted', {
-    cause: signal.reason,
-    outcome: 'not-written',
-  });
-}
-
-export function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted === true) throw abortError(signal);
-}
-
-/** Resolves after `ms`; rejects with CANCELLED once the signal aborts. */
-export function sleep(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => {
-      timer.cancel();
-      reject(signal === undefined ? new Error('unreachable') : abortError(signal));
-    };
-    const timer = clock.after(ms, () => {
-      signal?.removeEventListener('abort', onAbort);
-      resolve();
-    });
-    if (signal?.aborted === true) onAbort();
-    else if (signal !== undefined) listenForAbort(signal, onAbort);
-  });
 }
 
 /**

@@ -5,6 +5,7 @@
 
 import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { PartitionRef, TopicRef } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -15,7 +16,7 @@ import type { Credentials, Principal } from '../security/authenticator.ts';
 import type { Authorizer, Operation, Resource } from '../security/authorizer.ts';
 import { type HostedPartitions, noTopicId } from './hosted-partitions.ts';
 import { Quotas } from './quotas.ts';
-import { createFailure, type Failure, failureToError, type RequestContext } from './request.ts';
+import type { RequestContext } from './request.ts';
 import { LatencyHistogram, type TrafficStats } from './traffic.ts';
 
 export interface AdmissionOptions {

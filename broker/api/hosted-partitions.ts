@@ -6,6 +6,7 @@ import { addressFacts } from '../../proto/metadata/broker-addresses.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type {
   NodeId,
   PartitionNumber,
@@ -18,7 +19,6 @@ import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { createFailure, type Failure, failureToError } from './request.ts';
 
 /** The `topicId` of a `TopicRef` that identifies its topic by name. */
 export const noTopicId = '' as TopicId;

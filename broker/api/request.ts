@@ -1,13 +1,7 @@
-/** The types that all operations share: the request context, streams and per-partition failures. */
+/** The types that all operations share: the request context, streams and the sizes of results. */
 
-import {
-  type ErrorCode,
-  type ErrorFacts,
-  type ErrorOutcome,
-  errorTable,
-  HighwaterError,
-} from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Failure } from '../../proto/model/failure.ts';
 import type { Principal } from '../security/authenticator.ts';
 
 /** The client and lifetime of one request or stream. Created by `Admission.admit`. */
@@ -59,46 +53,6 @@ export interface StreamSession<Request> {
   onDrain(): void;
   /** Called exactly once, last. */
   onClose(): void;
-}
-
-/**
- * The failure of one partition in a request that otherwise succeeds. It is not an `Error`, because
- * a request can fail for thousands of partitions and each stack trace is expensive.
- */
-export interface Failure {
-  readonly code: ErrorCode;
-  readonly message: string;
-  readonly maybeWritten: boolean;
-  readonly retriable: boolean;
-  readonly facts: ReadonlyMap<string, string>;
-}
-
-/** Creates a failure. The message and outcome default to those in the error table. */
-export function createFailure(
-  code: ErrorCode,
-  details: {
-    readonly message?: string;
-    readonly facts?: ErrorFacts;
-    readonly outcome?: ErrorOutcome;
-  } = {},
-): Failure {
-  const spec = errorTable[code];
-  return {
-    code,
-    message: details.message ?? spec.meaning,
-    maybeWritten: (details.outcome ?? spec.outcome) === 'maybe-written',
-    retriable: spec.retriable,
-    facts: new Map(Object.entries(details.facts ?? {}).map(([key, value]) => [key, String(value)])),
-  };
-}
-
-export function errorToFailure(caught: unknown): Failure {
-  const error = HighwaterError.from(caught);
-  return createFailure(error.code, error);
-}
-
-export function failureToError({ code, message, facts }: Failure): HighwaterError {
-  return new HighwaterError(code, message, { facts: Object.fromEntries(facts) });
 }
 
 /** Upper bound on the encoded size of a partition's result without batches or failure details. */

@@ -22,6 +22,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import { readBootstrapProposal, writeBootstrapProposal } from './bootstrap-file.ts';
 
@@ -69,7 +70,7 @@ export async function joinOrBootstrap(options: BootstrapOptions): Promise<void> 
     if (directory.identity === undefined) await bootstrap.waitBeforeRetry();
   }
   // The proposer may still be waiting for this node's confirmation.
-  await new Promise<void>((resolve) => void clock.after(lingerMs, resolve));
+  await sleep(clock, lingerMs);
   bootstrap.close();
 }
 

@@ -1,10 +1,10 @@
 /** What queues need from the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
 
+import type { Failure } from '../../proto/model/failure.ts';
 import type { PartitionNumber, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { PlainRecord } from '../../proto/records/record-writer.ts';
-import type { Failure } from '../api/request.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 
 export interface QueueLogs {

@@ -3,11 +3,11 @@
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { errorToFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { errorToFailure, type Failure, failureToError } from '../api/request.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';

@@ -1,6 +1,7 @@
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { diskFullRetryMs } from '../storage/log/log-writer.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { logName } from '../storage/log-key.ts';
@@ -120,8 +121,7 @@ export class LogProvisioner {
     const { node } = this.#options;
     try {
       for (const key of onDisk) {
-        while (await hitsFullDisk(this.#quarantine(key)))
-          await new Promise<void>((resolve) => void node.clock.after(diskFullRetryMs, resolve));
+        while (await hitsFullDisk(this.#quarantine(key))) await sleep(node.clock, diskFullRetryMs);
       }
       this.#release(keys);
     } catch (error) {

@@ -6,14 +6,15 @@
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { type ClientLog, describeCause, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { finalError, isDenial, moreInformativeError } from '../errors.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { validateOptions } from '../validation.ts';
-import { sleep, throwIfAborted } from '../waiting.ts';
 
 /** Timeout and cancellation options for admin calls. */
 export interface CallLimits {

@@ -6,12 +6,18 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isEventBefore } from '../../proto/model/events.ts';
-import { forwardAbort, listenForAbort } from '../../proto/runtime/abort.ts';
+import {
+  abortError,
+  forwardAbort,
+  listenForAbort,
+  throwIfAborted,
+} from '../../proto/runtime/abort.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcStream } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { rejectUnknownOptions, validateOptions } from '../validation.ts';
-import { abortError, interruptible, sleep, throwIfAborted } from '../waiting.ts';
+import { interruptible } from '../waiting.ts';
 
 /** Options for {@link Admin.events}. */
 export interface EventsOptions {

@@ -11,20 +11,21 @@ import {
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
 import { formatCommitNote, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
-import { failureToError } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { resolveStartInRange, selectPartitions } from '../reader/offset-resolver.ts';
 import type { ReadStart } from '../reader/reader-options.ts';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
-import { sleep, type WaitOptions, waitForCallback } from '../waiting.ts';
+import { type WaitOptions, waitForCallback } from '../waiting.ts';
 import type { CallLimits } from './admin-calls.ts';
 
 /** An entry returned by {@link GroupAdmin.list}. */

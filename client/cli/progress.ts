@@ -2,13 +2,14 @@
  * Explains on stderr why a command is waiting. The client retries silently, so without these
  * messages an outage would look like a hang. The `report*` watchers run until they are disposed.
  */
+
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { Client } from '../client.ts';
 import type { ClientLogger } from '../client-log.ts';
 import type { ProducerRetry } from '../producer/producer-options.ts';
 import { effectiveReadFrom } from '../reader/fetcher.ts';
 import type { Reader } from '../reader/reader.ts';
 import { type ReaderOptions, readerSettings } from '../reader/reader-options.ts';
-import { sleep } from '../waiting.ts';
 import { type CommandContext, commandClock } from './command.ts';
 import type { Output } from './output.ts';
 

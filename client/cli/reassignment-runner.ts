@@ -1,10 +1,10 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { nodeList } from '../admin/blockers.ts';
 import { copiesData, type PlannedMove } from '../admin/core/spread-plan.ts';
 import { isBlocked, type ReassignmentInfo } from '../admin/reassignments.ts';
 import type { Client } from '../client.ts';
 import { abbreviateList, formatPartition } from '../metadata/cluster-view.ts';
-import { sleep } from '../waiting.ts';
 import { type CommandContext, commandClock } from './command.ts';
 import type { Output } from './output.ts';
 import { pollIntervalMs } from './progress.ts';

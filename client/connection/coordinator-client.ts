@@ -5,10 +5,10 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type BackoffPolicy, backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { finalError, moreInformativeError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
-import { sleep } from '../waiting.ts';
 
 /** Asks any broker for the coordinator's address. */
 export type FindCoordinator = (options: {

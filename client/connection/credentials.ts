@@ -6,12 +6,12 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import { withHeaders } from '../../proto/rpc/channel-headers.ts';
+import { abortError } from '../../proto/runtime/abort.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { RpcConnector } from '../../proto/runtime/rpc.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { formatBasicCredentials } from '../../proto/security/authorization-header.ts';
 import type { ClientLog } from '../client-log.ts';
-import { abortError } from '../waiting.ts';
 import type { ClientRuntime } from './connection-pool.ts';
 import { observeConnector } from './observed-connector.ts';
 

@@ -9,12 +9,12 @@
 import type { Assignment, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId, type TopicPartition } from '../../proto/model/ids.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { describeCause, stallMs } from '../client-log.ts';
 import { formatPartition, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import type { Fetcher } from '../reader/fetcher.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
-import { sleep } from '../waiting.ts';
 import type { ConsumerEvent } from './consumer-options.ts';
 import { diffAssignment } from './core/assignment-change.ts';
 import type { OwnedPartition } from './owned-partition.ts';

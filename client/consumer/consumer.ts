@@ -3,7 +3,8 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/runtime/abort.ts';
+import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { Transaction } from '../producer/transaction.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
@@ -11,7 +12,6 @@ import type { ConsumerStats } from '../stats.ts';
 import { RecordDecoder } from '../typed/record-decoder.ts';
 import { type Topic, TypedRecord } from '../typed/topic.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
-import { abortError, sleep } from '../waiting.ts';
 import { ConsumerIterators } from './consumer-iterators.ts';
 import { type ConsumerOptions, consumerSettings } from './consumer-options.ts';
 import { ConsumerPipeline } from './consumer-pipeline.ts';

@@ -4,10 +4,11 @@ import {
   type OffsetCommit,
 } from '../../proto/generated/highwater/v1/group.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CoordinatorClient } from '../connection/coordinator-client.ts';
-import { failureToError, finalError } from '../errors.ts';
+import { finalError } from '../errors.ts';
 
 /** Sends requests to the coordinator of one consumer group. */
 export class GroupCoordinatorClient extends CoordinatorClient {

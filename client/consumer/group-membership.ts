@@ -22,10 +22,10 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { Backoff, backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
 import { isTransient } from '../errors.ts';
-import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
 import type { GroupCoordinatorClient } from './group-coordinator-client.ts';
 

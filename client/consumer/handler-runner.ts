@@ -7,6 +7,7 @@ import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { stallMs } from '../client-log.ts';
 import { describeError, isRetriable } from '../errors.ts';
@@ -21,7 +22,7 @@ import {
   validateCount,
   validateOptions,
 } from '../validation.ts';
-import { sleep, untilAborted, waitForCallback } from '../waiting.ts';
+import { untilAborted, waitForCallback } from '../waiting.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import { HandlerLanes } from './handler-lanes.ts';
 import type { Delivery } from './record-source.ts';

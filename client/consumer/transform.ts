@@ -9,6 +9,7 @@ import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { Producer } from '../producer/producer.ts';
 import type { Transaction } from '../producer/transaction.ts';
@@ -19,7 +20,6 @@ import {
   validateCount,
   validateOptions,
 } from '../validation.ts';
-import { sleep } from '../waiting.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import type { Delivery } from './record-source.ts';
 

@@ -6,13 +6,15 @@ import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { describeCause, stallMs } from '../client-log.ts';
 import { finalError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
-import { raceAbort, sleep, throwIfAborted } from '../waiting.ts';
+import { raceAbort } from '../waiting.ts';
 
 export interface LockCallLimits {
   /** When to stop retrying, on the scale of `clock.now()`. May be infinite. */

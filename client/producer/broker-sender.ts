@@ -15,6 +15,7 @@ import {
 } from '../../proto/generated/highwater/v1/produce.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
 import type { CompressionCodec } from '../../proto/records/compression/codec.ts';
@@ -23,7 +24,7 @@ import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/runti
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ConnectionPool, SharedChannel } from '../connection/connection-pool.ts';
 import { LivenessMonitor, probeBroker } from '../connection/liveness.ts';
-import { failureToError, isDenial } from '../errors.ts';
+import { isDenial } from '../errors.ts';
 import { isWindowFull, maxLingerMs, shouldSend } from './core/linger.ts';
 import type { PartitionLeader, PartitionProducer, PendingBatch } from './partition-producer.ts';
 

@@ -11,7 +11,9 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { finalError, isDenial } from '../errors.ts';
 import { withJson } from '../json.ts';
@@ -24,7 +26,7 @@ import {
   validateCount,
   validateOptions,
 } from '../validation.ts';
-import { sleep, throwIfAborted, waitForCallback } from '../waiting.ts';
+import { waitForCallback } from '../waiting.ts';
 
 /** The exclusive end offset of a write, and the leader epoch in which it was acknowledged. */
 export interface WrittenPosition {

@@ -6,19 +6,14 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
+import { abortError, throwIfAborted } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
 import { resolveGuard } from '../lock/lock.ts';
 import { Session } from '../session.ts';
 import type { Tracing } from '../tracing.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
-import {
-  abortError,
-  raceAbort,
-  type StartedWork,
-  throwIfAborted,
-  waitForCallback,
-} from '../waiting.ts';
+import { raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
 import {
   deferReceipt,
   type GroupWaiter,

@@ -7,13 +7,14 @@ import {
 } from '../../proto/generated/highwater/v1/delivery.ts';
 import type { Disposition } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { type PartitionNumber, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { backoffCeilingMs } from '../../proto/runtime/backoff.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import { failureToError, finalError } from '../errors.ts';
+import { finalError } from '../errors.ts';
 import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import { ReadRecord } from '../reader/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';

@@ -1,9 +1,9 @@
 import type { TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
 import { isTransient } from '../errors.ts';
-import { sleep } from '../waiting.ts';
 import { type WorkerContext, warnStalled } from './worker-context.ts';
 
 /** Long enough to give up on a frozen coordinator and find its successor. */

@@ -1,6 +1,7 @@
 /** The public API of a queue worker: handlers, iteration and shutdown. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { listenForAbort } from '../../proto/runtime/abort.ts';
+import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { isRetriable } from '../errors.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
@@ -14,7 +15,7 @@ import {
   validateList,
   validateOptions,
 } from '../validation.ts';
-import { abortError, interruptible, sleep } from '../waiting.ts';
+import { interruptible } from '../waiting.ts';
 import type { Verdict } from './acknowledger.ts';
 import type { Acquisition } from './acquisition.ts';
 import { HeldRecords } from './held-records.ts';

@@ -12,19 +12,20 @@ import {
 } from '../../proto/generated/highwater/v1/delivery.ts';
 import type { TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { stallMs } from '../client-log.ts';
-import { failureToError, isDenial, isTransient } from '../errors.ts';
+import { isDenial, isTransient } from '../errors.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
-import { sleep } from '../waiting.ts';
 import { planReceives } from './core/receive-plan.ts';
 import { type WorkerContext, warnStalled } from './worker-context.ts';
 

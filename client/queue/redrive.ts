@@ -7,6 +7,7 @@ import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
 import type { PartitionNumber, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import type { CallLimits } from '../admin/admin-calls.ts';
 import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -25,7 +26,6 @@ import {
   validateCount,
   validateOptions,
 } from '../validation.ts';
-import { throwIfAborted } from '../waiting.ts';
 
 /** Options for {@link QueueAdmin.redriveQueue}. */
 export interface RedriveOptions {

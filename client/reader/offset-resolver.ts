@@ -5,10 +5,10 @@
 import type { Failure, Position } from '../../proto/generated/highwater/v1/common.ts';
 import { fetchService, type OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientContext } from '../client-context.ts';
-import { failureToError } from '../errors.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
 import { validateCount, validateOffset, validatePartition } from '../validation.ts';

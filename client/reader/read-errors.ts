@@ -1,7 +1,7 @@
 /** Errors of fetches and offset lookups. */
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
 import { errorTable, HighwaterError, isErrorCode } from '../../proto/model/errors.ts';
-import { failureToError } from '../errors.ts';
+import { failureToError } from '../../proto/model/failure.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 import { invalidRequest } from '../validation.ts';
 import type { ReadFrom } from './core/replica-choice.ts';

@@ -8,8 +8,8 @@ import {
   backoffCeilingMs,
   backoffDelayMs,
 } from '../../proto/runtime/backoff.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientRuntime } from '../connection/connection-pool.ts';
-import { sleep } from '../waiting.ts';
 
 export class SharedBackoff {
   readonly #runtime: ClientRuntime;

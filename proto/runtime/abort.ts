@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { HighwaterError } from '../model/errors.ts';
 
 /**
  * Adds an abort listener and disables Node's listener-leak warning for the signal, since one signal
@@ -34,4 +35,16 @@ export function whenAborted(signal: AbortSignal): Promise<undefined> {
     if (signal.aborted) resolve(undefined);
     else listenForAbort(signal, () => resolve(undefined));
   });
+}
+
+/** The error for an operation that was aborted before anything was sent. */
+export function abortError(signal: AbortSignal): HighwaterError {
+  return new HighwaterError('CANCELLED', 'the operation was aborted', {
+    cause: signal.reason,
+    outcome: 'not-written',
+  });
+}
+
+export function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw abortError(signal);
 }

@@ -1,9 +1,9 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { failureToError } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
-import { failureToError } from '../request.ts';
 
 export interface DeleteRecordsRequest {
   readonly topic: string;

@@ -16,6 +16,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { failureToError } from '../../../proto/model/failure.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
@@ -32,7 +33,6 @@ import {
 } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
-import { failureToError } from '../request.ts';
 
 export interface ClusterDescription {
   readonly clusterId: string;

@@ -5,6 +5,7 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type {
   ControllerGateway,
   EventCursor,
@@ -90,8 +91,7 @@ export class EventSession implements StreamSession<EventSubscription> {
       if (metadata.isClosed) return this.#stream.cancel(brokerShuttingDown());
       if (clock.now() - lastPageMs > controllerTimeoutMs)
         return this.#stream.cancel(this.#timeoutError());
-      if (outcome !== 'more')
-        await new Promise<void>((resolve) => clock.after(pollIntervalMs, resolve));
+      if (outcome !== 'more') await sleep(clock, pollIntervalMs);
     }
   }
 

@@ -1,3 +1,4 @@
+import { type Failure, failureToError } from '../../../proto/model/failure.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
@@ -6,8 +7,6 @@ import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   bareResultBytes,
   type ClientStream,
-  type Failure,
-  failureToError,
   type RequestContext,
   type StreamSession,
 } from '../request.ts';

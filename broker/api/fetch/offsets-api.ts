@@ -1,6 +1,7 @@
 /** Looks up offsets: the start or end of a partition, a timestamp, or the end of a leader epoch. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
@@ -8,7 +9,7 @@ import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { checkLeaderEpoch, highWatermarkUnknown, withLeaderHint } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';
 import { type OffsetAndEpoch, type ReadLevel, requiresLeader } from './partition-reader.ts';

@@ -2,6 +2,7 @@
 
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Position } from '../../replication/core/reading.ts';
@@ -16,7 +17,6 @@ import {
   type HostedTopic,
   withLeaderHint,
 } from '../hosted-partitions.ts';
-import { createFailure, errorToFailure, type Failure } from '../request.ts';
 import type { LeadershipProver, PendingProof } from './leadership-prover.ts';
 import { hideAborted, hideTransactions, listAborts } from './transaction-filter.ts';
 

@@ -4,6 +4,7 @@
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import {
   type PartitionRef,
   partitionNumber,
@@ -36,9 +37,6 @@ import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import {
   type ClientStream,
-  createFailure,
-  type Failure,
-  failureToError,
   type RequestContext,
   remoteHostOf,
   type StreamSession,

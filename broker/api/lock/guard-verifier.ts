@@ -2,6 +2,7 @@
 
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
@@ -12,7 +13,7 @@ import {
 import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
-import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import type { TokenFloor } from './core/token-floors.ts';
 import { TokenFloors } from './core/token-floors.ts';
 

@@ -1,6 +1,7 @@
 /** Lock operations: validation, authorization and routing to the lock's shard. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
@@ -21,7 +22,7 @@ import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-r
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, withLeaderHint } from '../hosted-partitions.ts';
-import { errorToFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import type { GuardVerifier } from './guard-verifier.ts';
 import { authorizeLock } from './guard-verifier.ts';
 

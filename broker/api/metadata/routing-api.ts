@@ -3,13 +3,14 @@
 import { allViaListener } from '../../../proto/metadata/broker-addresses.ts';
 import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, TopicRef } from '../../../proto/model/ids.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
 import type { PartitionRead } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, noTopicId } from '../hosted-partitions.ts';
-import { createFailure, errorToFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import type { MetadataApiOptions } from './metadata-api.ts';
 
 interface RoutingApiOptions extends MetadataApiOptions {

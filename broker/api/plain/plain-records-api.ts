@@ -11,6 +11,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -41,7 +42,7 @@ import type {
   WriteResult,
 } from '../produce/produce-request.ts';
 import { quotaBytes } from '../produce/produce-session.ts';
-import { createFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import { type FetchedPartition, type PartitionRecords, RecordDecoder } from './record-decoder.ts';
 
 /** Sends authorized requests to other brokers. Results are in request order. */

@@ -6,6 +6,7 @@
  */
 
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
@@ -20,7 +21,7 @@ import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import { createFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 
 export interface FetchedRecord extends PlainRecord {
   readonly offset: Offset;

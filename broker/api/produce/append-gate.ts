@@ -7,6 +7,7 @@
  * invalidate a verdict in between. A batch that passes immediately is never queued.
  */
 
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
@@ -14,7 +15,6 @@ import type { ProducerVerdict } from '../../replication/core/inputs.ts';
 import type { ProduceOptions } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
-import { createFailure, errorToFailure, type Failure } from '../request.ts';
 import type { PartitionWrite } from './produce-request.ts';
 
 /** A batch with a valid header that is about to be appended. The same object is used for every check. */

@@ -10,6 +10,7 @@ import type { NodeId, PartitionRef } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
@@ -109,8 +110,8 @@ async function awaitSemiSync(
   for (;;) {
     const result = await attemptSemiSync(replica, request, wait);
     if (result.reached) return result;
-    const retryAtMs = Math.min(deadlineMs, clock.now() + maxPollMs);
-    await waitUntil(() => false, { ...wait, deadlineMs: retryAtMs });
+    const delayMs = Math.min(maxPollMs, deadlineMs - clock.now());
+    if (delayMs > 0) await sleep(clock, delayMs, wait.signal);
     if (clock.now() >= deadlineMs) return result;
   }
 }

@@ -11,6 +11,12 @@
 
 import { copyUnpooled, RetentionDebt, shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import {
+  createFailure,
+  errorToFailure,
+  type Failure,
+  failureToError,
+} from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
@@ -36,15 +42,7 @@ import {
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
 import { authorizeLock } from '../lock/guard-verifier.ts';
-import {
-  type ClientStream,
-  createFailure,
-  errorToFailure,
-  type Failure,
-  failureToError,
-  type RequestContext,
-  type StreamSession,
-} from '../request.ts';
+import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
 import {
   type AppendCandidate,
   type AppendCheck,

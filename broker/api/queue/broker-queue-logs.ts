@@ -4,6 +4,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, failureToError } from '../../../proto/model/failure.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -15,7 +16,7 @@ import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, internalTopicFailure, noTopicId } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { PlainRecordsApi } from '../plain/plain-records-api.ts';
-import { createFailure, failureToError, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 
 interface Dependencies {
   readonly clock: Clock;

@@ -6,6 +6,7 @@
 
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { AcquiredRange } from '../../../proto/model/delivery.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -17,7 +18,7 @@ import type { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
 import { mayRead } from '../fetch/read-scheduler.ts';
-import { type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 
 export interface ReceiveLimits extends Demand {
   /** Exceeded only by the first record. */

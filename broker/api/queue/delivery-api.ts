@@ -7,6 +7,7 @@ import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import type { Acknowledgement, RefusedRange } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
@@ -22,13 +23,7 @@ import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
 import { checkClientName } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import {
-  bareResultBytes,
-  errorToFailure,
-  type Failure,
-  failureToError,
-  type RequestContext,
-} from '../request.ts';
+import { bareResultBytes, type RequestContext } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
   DelayedReceive,

@@ -1,6 +1,7 @@
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
 import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
@@ -15,7 +16,7 @@ import { type QueuePartitionStats } from '../../queue/queue-progress.ts';
 import { groupPage } from '../group/group-api.ts';
 import { type GroupSummary, summarizeGroup } from '../group/group-description.ts';
 import { quoteName } from '../hosted-partitions.ts';
-import { createFailure, type Failure, failureToError, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
 import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
 

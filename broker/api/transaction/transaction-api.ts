@@ -3,6 +3,7 @@
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import { type PartitionRef, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
@@ -46,7 +47,7 @@ import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
-import { createFailure, type Failure, type RequestContext } from '../request.ts';
+import type { RequestContext } from '../request.ts';
 
 export interface TransactionApiOptions {
   readonly admission: Admission;

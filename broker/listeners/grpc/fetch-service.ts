@@ -2,6 +2,7 @@
 
 import type * as wire from '../../../proto/generated/highwater/v1/fetch.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { type FetchApi, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
@@ -11,12 +12,7 @@ import {
   partitionOverheadBytes,
   type ReadLevel,
 } from '../../api/fetch/partition-reader.ts';
-import {
-  bareResultBytes,
-  type Failure,
-  failureDetailBytes,
-  type RequestContext,
-} from '../../api/request.ts';
+import { bareResultBytes, failureDetailBytes, type RequestContext } from '../../api/request.ts';
 import type { MethodRouter } from './method-router.ts';
 
 const defaultMaxBytes = 1024 * 1024;

@@ -5,7 +5,7 @@
  */
 import { type KafkaErrorName, kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { type ErrorCode, errorTable, type HighwaterError } from '../../../proto/model/errors.ts';
-import { createFailure, type Failure } from '../../api/request.ts';
+import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 
 /** Named like the fields of most responses, so that it can be spread into them. */
 export interface KafkaError {

@@ -8,6 +8,7 @@ import {
 } from '../../../proto/kafka/messages/groups.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import { partitionNumber, type TopicRef } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
@@ -15,7 +16,6 @@ import type { GroupApi } from '../../api/group/group-api.ts';
 import { type CommitResult, type GroupOffset, maxNoteLength } from '../../api/group/group-api.ts';
 import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
-import type { Failure } from '../../api/request.ts';
 import { groupError } from './errors.ts';
 import { lookupError, toPartitionRef, toTopicRef } from './partitions.ts';
 import { servePerKey } from './per-key.ts';

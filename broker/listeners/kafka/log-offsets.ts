@@ -3,10 +3,10 @@
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../proto/kafka/messages/records.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { errorToFailure } from '../../../proto/model/failure.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { OffsetQuery, OffsetResult } from '../../api/fetch/offsets-api.ts';
-import { errorToFailure } from '../../api/request.ts';
 import { fetchError } from './errors.ts';
 import { resultReader, toKnownEpoch, toPartitionRef, toTopicRef } from './partitions.ts';
 import type { KafkaRouter } from './router.ts';

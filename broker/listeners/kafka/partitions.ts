@@ -4,12 +4,12 @@ import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { zeroUuid } from '../../../proto/kafka/schema.ts';
 import type { BrokerImage } from '../../../proto/metadata/image.ts';
 import { groupsTopic, kafkaOffsetsTopic } from '../../../proto/metadata/topic-name.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef, TopicId, TopicRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../../proto/model/offset.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
 import type { RoutingApi } from '../../api/metadata/routing-api.ts';
-import type { Failure } from '../../api/request.ts';
 import { type ErrorMapping, type KafkaError, kafkaError } from './errors.ts';
 
 /** Depending on its version, a request carries either the name or the ID. */

@@ -8,6 +8,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { SaslMechanism } from '../../../proto/model/users.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { ByteSocket } from '../../../proto/runtime/socket.ts';
 import type { Admission } from '../../api/admission.ts';
 import { hostOf } from '../../security/access-control.ts';
@@ -127,7 +128,7 @@ export class SaslSession {
         this.#step(exchange, message),
       );
     } catch (caught) {
-      await new Promise<void>((resolve) => void clock.after(failureDelayMs, resolve));
+      await sleep(clock, failureDelayMs);
       throw caught;
     }
   }

@@ -7,8 +7,8 @@ import {
 } from '../../../proto/kafka/messages/transactions.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import type { Failure } from '../../api/request.ts';
 import type { TransactionDetails } from '../../api/transaction/transaction-api.ts';
 import type { TransactionPhase } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';

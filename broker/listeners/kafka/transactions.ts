@@ -11,11 +11,11 @@ import {
 } from '../../../proto/kafka/messages/transactions.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import { producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { CommitResult, GroupOffset } from '../../api/group/group-api.ts';
-import type { Failure } from '../../api/request.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import { groupError, type KafkaError, kafkaError, topicError, transactionError } from './errors.ts';
 import { commitTopics, withErrorCodes } from './group-offsets.ts';

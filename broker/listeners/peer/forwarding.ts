@@ -12,6 +12,7 @@ import {
   isErrorCode,
   isUnknownTopicOrPartition,
 } from '../../../proto/model/errors.ts';
+import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -25,7 +26,7 @@ import type { FetchRequest } from '../../api/fetch/fetch-api.ts';
 import type { PartitionData } from '../../api/fetch/partition-reader.ts';
 import type { LeaderGateway } from '../../api/plain/plain-records-api.ts';
 import type { ProduceRequest, WriteResult } from '../../api/produce/produce-request.ts';
-import { createFailure, type Failure, type RequestContext } from '../../api/request.ts';
+import type { RequestContext } from '../../api/request.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type BrokerCaller,

@@ -26,6 +26,7 @@ import type {
   LinkStreamHandlers,
 } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { decodeProducers } from '../../storage/log-metadata.ts';
 import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
 import type { Replica } from '../replica.ts';
@@ -318,7 +319,7 @@ class LogStartFollower {
         if (!isWarned) logger.warn('delete-failed', text, { error });
         isWarned = true;
         this.#next ??= next;
-        await new Promise<void>((resolve) => void clock.after(deleteRetryMs, resolve));
+        await sleep(clock, deleteRetryMs);
       }
     }
     this.#isDeleting = false;

@@ -11,7 +11,7 @@ import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
-import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { Login } from '../authenticator.ts';
 import type { LoginQueue } from './login-queue.ts';
 
@@ -79,7 +79,8 @@ export class OidcVerifier {
 
   async #loadKeys(): Promise<boolean> {
     const { clock, config } = this.#options;
-    await waitUntil(() => false, { clock, deadlineMs: this.#nextDownloadAtMs });
+    const delayMs = this.#nextDownloadAtMs - clock.now();
+    if (delayMs > 0) await sleep(clock, delayMs);
     this.#nextDownloadAtMs = clock.now() + minDownloadIntervalMs;
     try {
       const { createLocalJWKSet } = await import('jose');

@@ -6,6 +6,7 @@
 import { isCompressionLoaded, loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { type CompressionId, compressionNames } from '../../../proto/records/compression-id.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { HandlePool } from '../segment/handle-pool.ts';
@@ -119,7 +120,7 @@ async function finishVisit(
 ): Promise<Decision> {
   let rest = visit;
   while (typeof rest !== 'string') {
-    if (!throttle.isClosed) await new Promise<void>((resolve) => clock.after(0, resolve));
+    if (!throttle.isClosed) await sleep(clock, 0);
     rest = throttle.isClosed ? 'stop' : runSlice(rest, new TimeSlice(clock, stepLimits));
   }
   return rest;

@@ -4,11 +4,11 @@ import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { nodeList } from '../../admin/blockers.ts';
 import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo, TopicInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
-import { sleep } from '../../waiting.ts';
 import { integerOption, parseNodeList, partitionArgument } from '../arguments.ts';
 import {
   type Command,

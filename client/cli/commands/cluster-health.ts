@@ -1,8 +1,8 @@
 /** `highwater cluster health`: one verdict and an exit code, for people and scripts. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { ClusterHealth } from '../../admin/health.ts';
-import { sleep } from '../../waiting.ts';
 import { integerOption } from '../arguments.ts';
 import {
   type Command,

@@ -4,9 +4,9 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { ClusterInfo, VoterInfo } from '../../admin/cluster-admin.ts';
 import type { Client } from '../../client.ts';
-import { sleep } from '../../waiting.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
 import {
   type Command,

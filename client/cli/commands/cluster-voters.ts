@@ -1,7 +1,7 @@
 /** `highwater cluster voters`: lists and changes the members of the controller quorum. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { Client } from '../../client.ts';
-import { sleep } from '../../waiting.ts';
 import { parseNodeId } from '../arguments.ts';
 import {
   type Command,

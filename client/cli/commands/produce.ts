@@ -4,10 +4,11 @@ import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/producer-record.ts';
-import { raceAbort, sleep, untilAborted } from '../../waiting.ts';
+import { raceAbort, untilAborted } from '../../waiting.ts';
 import { choiceOption, durationOption, integerOption, parsePairs } from '../arguments.ts';
 import {
   type Command,

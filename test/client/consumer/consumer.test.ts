@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
-import { sleep } from '../../../client/waiting.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { nextRecord, withRecords, writeRecords } from '../support/records.ts';

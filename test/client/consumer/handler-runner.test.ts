@@ -4,6 +4,7 @@ import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
@@ -276,7 +277,7 @@ describe('records finished beyond the committed offset', () => {
     const consumer = hw.consumer(billing);
     const handler = async (record: ReadRecord): Promise<void> => {
       if ('bd'.includes(record.text())) return;
-      await new Promise<void>((resolve) => cluster.clientClock.after(100, resolve));
+      await sleep(cluster.clientClock, 100);
       throw new Error('no');
     };
     await expect(cluster.run(consumer.run(handler, { concurrency: { byKey: 4 } }))).rejects.toThrow(

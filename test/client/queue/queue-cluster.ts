@@ -1,6 +1,6 @@
 import type { QueueConfig } from '../../../client/index.ts';
-import { sleep } from '../../../client/waiting.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 import { readAll } from '../support/records.ts';
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { openClient } from '../../../client/client.ts';
 import { defineTopic, type Job, NonRetriableError } from '../../../client/index.ts';
-import { sleep } from '../../../client/waiting.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startQueue } from './queue-cluster.ts';
 
 const label = (job: Job) => `${job.text()}#${job.attempt}`;

@@ -33,6 +33,7 @@ import {
 import { checkMaxTimestamp, checkProducedBatch } from '../../../proto/records/produce-check.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcServer, RpcStream } from '../../../proto/runtime/rpc.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { type MemoryRpcHost, MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
@@ -467,8 +468,7 @@ class FakeBroker {
         throw new HighwaterError('LEADERSHIP_LOST', 'another epoch');
       const wanted = request.replicas > 0 ? request.replicas : request.acks === 'all' ? 3 : 2;
       const isReached = (): boolean => partition.replicasStored >= wanted;
-      if (!isReached())
-        await new Promise<void>((resolve) => this.clock.after(request.timeoutMs, resolve));
+      if (!isReached()) await sleep(this.clock, request.timeoutMs);
       const storedBy = [1, 2, 3].slice(0, partition.replicasStored).map(nodeId);
       return { reached: isReached(), storedBy, isrSize: 3 };
     });

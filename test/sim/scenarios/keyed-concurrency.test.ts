@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { sleep } from '../../../client/waiting.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startCluster } from './setup.ts';
 
 const total = 10_000;

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { lockShardCount } from '../../../broker/coordinator/lock/core/lock-table.ts';
 import { openClient } from '../../../client/client.ts';
-import { sleep } from '../../../client/waiting.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { produceApi } from '../../../proto/kafka/messages/records.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
@@ -12,6 +11,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import { simulateLockContention } from './lock-contention.ts';
 import { createScraper, startCluster } from './setup.ts';
 

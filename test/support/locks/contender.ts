@@ -2,10 +2,10 @@
 import type { Client } from '../../../client/client.ts';
 import type { Lock } from '../../../client/lock/lock.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
-import { sleep } from '../../../client/waiting.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { GuardedRecord, LockEvent } from './lock-history.ts';
 
 export const guardedTopic = 'guarded';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { deleteRecords } from '../../../../broker/api/admin/delete-records.ts';
-import { createFailure } from '../../../../broker/api/request.ts';
 import type { PartitionDriver } from '../../../../broker/replication/partition-driver.ts';
+import { createFailure } from '../../../../proto/model/failure.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';

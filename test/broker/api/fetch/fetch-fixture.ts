@@ -1,13 +1,13 @@
 /** Serves fetches for a few partitions, from memory or from disks that a test can stall. */
 import { expect } from 'vitest';
 import { PartitionReader } from '../../../../broker/api/fetch/partition-reader.ts';
-import { createFailure } from '../../../../broker/api/request.ts';
 import { TrafficStats } from '../../../../broker/api/traffic.ts';
 import type { Partition } from '../../../../broker/replication/partition.ts';
 import {
   FetchResponse,
   type PartitionRead,
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
+import { createFailure } from '../../../../proto/model/failure.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { noPeers } from '../../../support/no-peers.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { PendingWrites } from '../../../../broker/api/admission.ts';
 import { awaitStored } from '../../../../broker/api/produce/await-stored.ts';
-import { createFailure } from '../../../../broker/api/request.ts';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
+import { createFailure } from '../../../../proto/model/failure.ts';
 import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,

@@ -1,6 +1,5 @@
 /** Bad-input case F34: writes pile up behind an unresponsive follower. */
 import { describe, expect, it } from 'vitest';
-import { createFailure } from '../../../../broker/api/request.ts';
 import {
   type PartitionWrite,
   type ProduceRequest,
@@ -8,6 +7,7 @@ import {
   produceService,
 } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { createFailure } from '../../../../proto/model/failure.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { ServerStream, ServerUnary } from '../../../../proto/rpc/server-call.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { sleep } from '../../../../proto/runtime/sleep.ts';
 import { batchOfSize } from '../../../proto/records/records.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
@@ -24,7 +25,7 @@ describe('ProduceSession backpressure', () => {
         ...{ requestId, acks: 'all', timeoutMs: 0, batches: [] },
         partitions: [{ ...write, batchBytes: 0, records }],
       });
-      await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(10, resolve)));
+      await rpc.settled(sleep(rpc.clientClock, 10));
     }
     expect(accepted).toBeGreaterThan(20);
     expect(accepted).toBeLessThan(40);

@@ -12,6 +12,7 @@ import type {
   StreamMethod,
   UnaryMethod,
 } from '../../../../proto/runtime/rpc.ts';
+import { sleep } from '../../../../proto/runtime/sleep.ts';
 import { failure } from '../../../proto/rpc/rpc-fixture.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { apiFixture, serveApi, singlePartition } from '../../api/api-fixture.ts';
@@ -115,7 +116,7 @@ describe('gRPC listener with hostile input', () => {
         },
       });
       stream.send({ message: { kind: 'hello', value: { ...hello, ...more, [name]: 'a\0' } } });
-      await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(100, resolve)));
+      await rpc.settled(sleep(rpc.clientClock, 100));
       expect(closedWith).toMatchObject([{ code: 'INVALID_REQUEST' }]);
     }
   });
@@ -135,8 +136,7 @@ describe('gRPC listener with hostile input', () => {
         partitions,
         batches: [],
       });
-      if (isFull)
-        await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(100, resolve)));
+      if (isFull) await rpc.settled(sleep(rpc.clientClock, 100));
       if (isFull) break;
     }
     expect(isFull).toBe(true);
@@ -155,10 +155,10 @@ describe('gRPC listener with hostile input', () => {
     const start = times(5_000, read);
     for (let requests = 0; requests < 200 && closedWith.length === 0; requests++) {
       stream.send({ start, stop: [], creditBytes: largest, level: 'leader', maxMessageBytes: 0 });
-      await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(10, resolve)));
+      await rpc.settled(sleep(rpc.clientClock, 10));
     }
     stream.resume();
-    await rpc.settled(new Promise<void>((resolve) => rpc.clientClock.after(1_000, resolve)));
+    await rpc.settled(sleep(rpc.clientClock, 1_000));
     expect(closedWith).toMatchObject([{ code: 'OVERLOADED' }]);
   });
 });

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createFailure, failureToError } from '../../../../broker/api/request.ts';
 import {
   clusterError,
   fetchError,
@@ -10,6 +9,7 @@ import {
 } from '../../../../broker/listeners/kafka/errors.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { errorTable, isErrorCode } from '../../../../proto/model/errors.ts';
+import { createFailure, failureToError } from '../../../../proto/model/failure.ts';
 
 const codes = Object.keys(errorTable).filter(isErrorCode);
 

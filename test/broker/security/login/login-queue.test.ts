@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { LoginQueue, loginLimits } from '../../../../broker/security/login/login-queue.ts';
+import { sleep } from '../../../../proto/runtime/sleep.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 
 describe('LoginQueue', () => {
@@ -23,7 +24,7 @@ describe('LoginQueue', () => {
     const logIn = (host: string) =>
       queue.run(host, async () => {
         checked.push(host);
-        await new Promise<void>((resolve) => void clock.after(10, resolve));
+        await sleep(clock, 10);
       });
     const flood = Promise.allSettled(Array.from({ length: 1_000 }, () => logIn('attacker')));
     await time.complete(logIn('client'), 1_000);
