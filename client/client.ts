@@ -303,7 +303,7 @@ export class Client implements AsyncDisposable {
         const brokers = [...this.#context.metadata.view.brokers.values()];
         return brokers.find((broker) => !broker.fenced && formatHostPort(broker) === address);
       },
-      warn: (text) => log.warn('HIGHWATER_BROKER_UNREACHED', text),
+      warn: (text) => log.warn('HIGHWATER_BROKER_UNREACHABLE', text),
     });
     return observeConnector(connector, (address, purpose) => monitor.observeCall(address, purpose));
   }

@@ -20,8 +20,8 @@ export function explainExpiry(
   if (at === undefined) return error;
   const { code, outcome } = error;
   const text = `the server closed the connection immediately: this client's certificate expired at ${at.toISOString()}`;
-  const facts = { ...error.facts, certificate: 'expired' };
-  return new HighwaterError(code, text, { facts, outcome, cause: error });
+  const details = { ...error.details, certificate: 'expired' };
+  return new HighwaterError(code, text, { details, outcome, cause: error });
 }
 
 /**
@@ -30,9 +30,9 @@ export function explainExpiry(
  */
 function certificateProblem({
   message: text,
-  facts,
+  details,
 }: HighwaterError): 'wanted' | 'not-accepted' | 'expired' | undefined {
-  if (facts['certificate'] === 'expired') return 'expired';
+  if (details['certificate'] === 'expired') return 'expired';
   if (/alert certificate required/i.test(text)) return 'wanted';
   return /(?<![\w.-])certificate(?![\w.-])/.test(text) && !/alert/i.test(text)
     ? 'not-accepted'
@@ -75,15 +75,15 @@ export function connectError(metadata: MetadataWatcher, attempt: ConnectAttempt)
     return new HighwaterError(
       'CONTROLLER_NOT_AVAILABLE',
       `broker ${lastResponder} responded, but has not registered with a controller since it started`,
-      { outcome: 'not-written', facts: { unregistered: lastResponder } },
+      { outcome: 'not-written', details: { unregistered: lastResponder } },
     );
   if (firstDenial === undefined) return noResponseError(metadata.lastError, attempt);
   const { address, error: cause } = firstDenial;
-  const details = { cause, outcome: 'not-written', facts: { brokers: attempt.brokers } } as const;
+  const options = { cause, outcome: 'not-written', details: { brokers: attempt.brokers } } as const;
   return new HighwaterError(
     cause.code,
     `${address} rejected this client: ${cause.message}`,
-    details,
+    options,
   );
 }
 
@@ -97,7 +97,7 @@ function noResponseError(
   const detail = cause
     ? `: ${probableCause(cause, hasCertificate)}`
     : ` within ${connectTimeoutMs} ms`;
-  const facts = {
+  const details = {
     brokers,
     ...(hasCertificate && { hasCertificate }),
     ...(certificate && { certificate }),
@@ -106,6 +106,6 @@ function noResponseError(
   return new HighwaterError(code, `could not connect to ${brokers}${detail}`, {
     cause,
     outcome: 'not-written',
-    facts,
+    details,
   });
 }

@@ -53,7 +53,7 @@ const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   tracing: true,
 };
 const tlsOptionNames: Readonly<Record<keyof ClientTls, true>> = {
-  authority: true,
+  ca: true,
   certificate: true,
   key: true,
   serverName: true,
@@ -139,7 +139,7 @@ function warnOnPlaintextToken(connector: RpcConnector, log: ClientLog): RpcConne
       if (!hasWarned && !isLoopback(host)) {
         hasWarned = true;
         log.warn(
-          'HIGHWATER_PLAIN_TOKEN',
+          'HIGHWATER_PLAINTEXT_TOKEN',
           `The token is sent to ${address} without TLS, so anyone on that network can read and use it. Set the tls option (--tls-ca on the command line).`,
         );
       }
@@ -173,12 +173,12 @@ function reloadingTls(tlsOption: ClientTls | (() => ClientTls), log: ClientLog):
 
 /** Rejects unknown names: Node's `ca` and `cert` would otherwise be ignored silently. */
 function validateTls(tls: ClientTls): ClientTls {
-  const { authority, certificate, key, serverName } = validateOptions(tls, 'tls');
+  const { ca, certificate, key, serverName } = validateOptions(tls, 'tls');
   rejectUnknownOptions(tls, tlsOptionNames, 'tls');
   if ((certificate === undefined) !== (key === undefined))
     throw invalidRequest('tls: certificate and key must be set together');
   // A promise has no own properties, so it would pass as `{}`: trust the system's authorities.
   if ('then' in tls) throw invalidRequest('tls: expected the TLS settings, not a promise');
   // Copy, because the user's function may mutate and return the same object each time.
-  return { authority, certificate, key, serverName };
+  return { ca, certificate, key, serverName };
 }

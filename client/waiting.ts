@@ -81,7 +81,7 @@ export function raceAbort<Value>(
         new HighwaterError('CANCELLED', `the operation was aborted${detail}`, {
           cause: signal.reason,
           outcome: work === undefined ? 'not-written' : 'maybe-written',
-          facts: lastError === undefined ? {} : { lastCode: lastError.code },
+          details: lastError === undefined ? {} : { lastCode: lastError.code },
         }),
       );
     };

@@ -23,7 +23,7 @@ x-settings: &settings
   # Plaintext, inside this network and on the host's loopback only.
   HIGHWATER_INSECURE_LISTEN: "true"
   # Off by default on non-loopback addresses. The port is only published on the host's loopback.
-  HIGHWATER_DASHBOARD: "on"
+  HIGHWATER_CONSOLE: "on"
 
 services:
   node-1:

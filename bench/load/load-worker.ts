@@ -7,7 +7,7 @@ import { ValueRing } from './values.ts';
 import { consumeLoad, produceLoad, verifyReplica } from './workloads.ts';
 
 /** Larger than any workload's in-flight limit. */
-const bufferBytesMax = 256 * 1024 * 1024;
+const maxBufferBytes = 256 * 1024 * 1024;
 
 interface CachedProducer {
   readonly topic: string;
@@ -29,8 +29,8 @@ class ProducerCache {
     const client = await connectBuilt(brokers);
     const producer = client.producer({
       acks,
-      bufferBytesMax,
-      ...(batchBytes === undefined ? {} : { batchBytesTarget: batchBytes }),
+      maxBufferBytes,
+      ...(batchBytes === undefined ? {} : { targetBatchBytes: batchBytes }),
     });
     this.#cached = { topic, client, producer };
     return producer;

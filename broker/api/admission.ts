@@ -150,7 +150,7 @@ export class Admission {
 
   /**
    * Throws PERMISSION_DENIED unless the client may perform the operation. The error's
-   * `resourceType` fact selects the Kafka error code.
+   * `resourceType` detail selects the Kafka error code.
    */
   authorize(caller: Caller, operation: Operation, resource: Resource): void {
     const denial = this.denial(caller, operation, resource);
@@ -160,11 +160,11 @@ export class Admission {
   /** Like `authorize`, for all present and future topics. The error suggests `alternative`. */
   authorizeAllTopics({ principal }: Caller, operation: Operation, alternative: string): void {
     if (this.#authorizer.allowsAll(principal, operation, 'topic')) return;
-    const { code, message, facts } = this.#authorizer.deny(principal, operation, {
+    const { code, message, details } = this.#authorizer.deny(principal, operation, {
       kind: 'topic',
       name: '*',
     });
-    throw new HighwaterError(code, `${message}; alternatively, ${alternative}`, { facts });
+    throw new HighwaterError(code, `${message}; alternatively, ${alternative}`, { details });
   }
 
   /** Like `authorize`, but returns the failure. For requests with a result per resource. */

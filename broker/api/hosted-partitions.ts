@@ -2,7 +2,7 @@
  * Resolves the partitions in a request to local replicas, or to errors that redirect the client.
  */
 
-import { addressFacts } from '../../proto/metadata/broker-addresses.ts';
+import { addressDetails } from '../../proto/metadata/broker-addresses.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -42,7 +42,7 @@ export interface HostedPartitions {
   find(ref: PartitionRef): HostedPartition | { readonly kind: 'failed'; readonly failure: Failure };
   /** A cheaper `find`, for callers that need no explanation. */
   replica(topicId: TopicId, partition: PartitionNumber): Partition | undefined;
-  /** Error facts that point a client to the partition's current leader. */
+  /** Error details that point a client to the partition's current leader. */
   leaderHint(ref: PartitionRef): Readonly<Record<string, string>>;
 }
 
@@ -86,7 +86,7 @@ export function withLeaderHint(
   ref: PartitionRef,
 ): unknown {
   if (!(caught instanceof HighwaterError) || caught.code !== 'NOT_LEADER') return caught;
-  return new HighwaterError(caught.code, caught.message, { facts: partitions.leaderHint(ref) });
+  return new HighwaterError(caught.code, caught.message, { details: partitions.leaderHint(ref) });
 }
 
 /** Fails a request that names a leader epoch other than the replica's. */
@@ -97,9 +97,9 @@ export function checkLeaderEpoch(
 ): Failure | undefined {
   const expected = request.leaderEpoch;
   if (expected === undefined || current === undefined || expected === current) return undefined;
-  const facts = { ...partitions.leaderHint(request), leaderEpoch: current };
+  const details = { ...partitions.leaderHint(request), leaderEpoch: current };
   return createFailure(expected < current ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH', {
-    facts,
+    details,
   });
 }
 
@@ -135,14 +135,14 @@ export function lookUpTopic(
 
 function leaderHint(image: MetadataImage, ref: PartitionRef): Record<string, string> {
   const state = lookUpTopic(image, ref)?.partitions.get(ref.partition);
-  const facts: Record<string, string> = { revision: String(image.revision) };
-  if (state?.successor !== undefined) facts['successor'] = String(state.successor);
-  if (state?.leader === undefined) return facts;
-  facts['leader'] = String(state.leader);
-  facts['leaderEpoch'] = String(state.leaderEpoch);
+  const details: Record<string, string> = { revision: String(image.revision) };
+  if (state?.successor !== undefined) details['successor'] = String(state.successor);
+  if (state?.leader === undefined) return details;
+  details['leader'] = String(state.leader);
+  details['leaderEpoch'] = String(state.leaderEpoch);
   const broker = image.brokers.get(state.leader);
-  if (broker !== undefined) Object.assign(facts, addressFacts(broker));
-  return facts;
+  if (broker !== undefined) Object.assign(details, addressDetails(broker));
+  return details;
 }
 
 function explainMissing(
@@ -151,21 +151,21 @@ function explainMissing(
   ref: PartitionRef,
   isCaughtUp: boolean,
 ): Failure {
-  const facts = leaderHint(image, ref);
+  const details = leaderHint(image, ref);
   // A broker that is still replaying the metadata cannot know that a topic does not exist.
-  if (!isCaughtUp) return createFailure('LEADER_NOT_AVAILABLE', { facts });
+  if (!isCaughtUp) return createFailure('LEADER_NOT_AVAILABLE', { details });
   const topic = lookUpTopic(image, ref);
   if (topic === undefined) {
     const message = `topic ${quoteName(ref.topic || ref.topicId)} does not exist`;
-    return createFailure('UNKNOWN_TOPIC', { message, facts });
+    return createFailure('UNKNOWN_TOPIC', { message, details });
   }
   const state = topic.partitions.get(ref.partition);
   if (state === undefined) {
     const message = `topic "${topic.name}" has partitions 0 to ${topic.partitions.size - 1}, not ${ref.partition}`;
-    return createFailure('UNKNOWN_PARTITION', { message, facts });
+    return createFailure('UNKNOWN_PARTITION', { message, details });
   }
   return createFailure(state.replicas.includes(nodeId) ? 'LEADER_NOT_AVAILABLE' : 'NOT_LEADER', {
-    facts,
+    details,
   });
 }
 

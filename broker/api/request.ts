@@ -57,16 +57,16 @@ export interface StreamSession<Request> {
 
 /** Upper bound on the encoded size of a partition's result without batches or failure details. */
 export const bareResultBytes = 128;
-const factOverheadBytes = 8;
+const detailOverheadBytes = 8;
 
 /**
- * The encoded size of a failure's message and facts. They contain names and addresses, which add up
+ * The encoded size of a failure's message and details. They contain names and addresses, which add up
  * when a broker leads none of thousands of requested partitions.
  */
 export function failureDetailBytes(failure: Failure | undefined): number {
   if (failure === undefined) return 0;
   let bytes = Buffer.byteLength(failure.message);
-  for (const [name, value] of failure.facts)
-    bytes += factOverheadBytes + name.length + Buffer.byteLength(value);
+  for (const [name, value] of failure.details)
+    bytes += detailOverheadBytes + name.length + Buffer.byteLength(value);
   return bytes;
 }

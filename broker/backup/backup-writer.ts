@@ -144,11 +144,11 @@ export class BackupWriter {
       if (this.#copiedEnds.get(leadership) === highWatermark) continue;
       yield async () => {
         const byGroup = await groups.shardAt(partition).readAll(({ group, offsets }) =>
-          Array.from(offsets, ([key, { offset, note }]) => ({
+          Array.from(offsets, ([key, { offset, metadata }]) => ({
             group,
             ...parsePartitionKey(key),
             offset,
-            note,
+            metadata,
           })),
         );
         const copy = { copiedAtMs: Math.floor(clock.wall()), offsets: byGroup.flat() };

@@ -99,12 +99,12 @@ export class ClientRestoreTarget implements RestoreTarget {
   async commitOffsets(group: string, copies: readonly OffsetCopy[]): Promise<boolean> {
     const { context } = this.#client;
     // The old leader epochs mean nothing in the restored log.
-    const offsets = copies.map(({ topicId, partition, offset, note }) => ({
+    const offsets = copies.map(({ topicId, partition, offset, metadata }) => ({
       topicId,
       topic: '',
       partition,
       position: { offset, leaderEpoch: leaderEpoch(0) },
-      note: withoutEpochs(note),
+      metadata: withoutEpochs(metadata),
     }));
     const coordinator = new GroupCoordinatorClient(context, group, this.#limits.signal);
     const request = {

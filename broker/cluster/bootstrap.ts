@@ -10,7 +10,7 @@
  * Storage IDs and the proposal are durable before they are sent, so a crash at any point leads to
  * the same cluster.
  */
-import type { MeetResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { DiscoverResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { type Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
 import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
@@ -54,7 +54,7 @@ export async function joinOrBootstrap(options: BootstrapOptions): Promise<void> 
     'control',
     () => ({
       calls: new Map([
-        controlHandler(controlMethods.meet, (request) => bootstrap.handleMeet(request)),
+        controlHandler(controlMethods.discover, (request) => bootstrap.handleDiscover(request)),
         controlHandler(controlMethods.register, rejectRegistration),
       ]),
     }),
@@ -88,7 +88,7 @@ class Bootstrap {
   readonly #options: BootstrapOptions;
   readonly #requests = new Map<NodeId, LinkRequests>();
   /** The latest responses of the voters that are still unformatted. */
-  readonly #emptyVoters = new Map<NodeId, MeetResponse>();
+  readonly #emptyVoters = new Map<NodeId, DiscoverResponse>();
   #lastLoggedAbsent = '';
   /** Ensures a single format: a node can receive a proposal and discover the cluster at once. */
   #formatting: Promise<void> | undefined;
@@ -100,27 +100,27 @@ class Bootstrap {
   }
 
   /** Reports this node's storage and cluster IDs, after accepting any proposal that includes it. */
-  async handleMeet(request: {
+  async handleDiscover(request: {
     readonly nodeId: NodeId;
     readonly formation?: Formation | undefined;
-  }): Promise<MeetResponse> {
+  }): Promise<DiscoverResponse> {
     const { directory, storageId: localStorageId } = this.#options;
     if (!this.#emptyVoters.has(request.nodeId)) this.#wake();
     if (directory.identity === undefined && request.formation !== undefined)
       await this.#accept(request.formation);
     // A node that is being formatted must not report itself as empty.
     await this.#formatting;
-    const { featureMax } = featureLevels;
-    return { storageId: localStorageId, clusterId: directory.identity?.clusterId, featureMax };
+    const { maxFeatureLevel } = featureLevels;
+    return { storageId: localStorageId, clusterId: directory.identity?.clusterId, maxFeatureLevel };
   }
 
   /** Contacts every voter once, then joins their cluster or proposes one if all are empty. */
   async attempt(): Promise<void> {
     const { quorum, nodeId, directory, isVoter } = this.#options;
-    // If formatting failed in `handleMeet`, only the peer saw the error. Fail start-up as well.
+    // If formatting failed in `handleDiscover`, only the peer saw the error. Fail start-up as well.
     await this.#formatting;
     const others = quorum.filter((voter) => voter.nodeId !== nodeId);
-    const found = await Promise.all(others.map((voter) => this.#meet(voter, undefined)));
+    const found = await Promise.all(others.map((voter) => this.#discover(voter, undefined)));
     const cluster = found.find((id) => id !== undefined);
     if (directory.identity !== undefined) return;
     if (cluster !== undefined) return this.#format(cluster);
@@ -169,8 +169,8 @@ class Bootstrap {
     }));
     const voters = [{ nodeId: self, storageId: localStorageId }, ...peers];
     const featureLevel = Math.min(
-      featureLevels.featureMax,
-      ...Array.from(this.#emptyVoters.values(), ({ featureMax }) => featureMax),
+      featureLevels.maxFeatureLevel,
+      ...Array.from(this.#emptyVoters.values(), ({ maxFeatureLevel }) => maxFeatureLevel),
     );
     const stored = await readBootstrapProposal(directory);
     const storages = new Set(stored?.voters.map((voter) => voter.storageId));
@@ -183,7 +183,7 @@ class Bootstrap {
   }
 
   async #propose(formation: Formation, others: readonly PeerAddress[]): Promise<void> {
-    const clusterIds = await Promise.all(others.map((voter) => this.#meet(voter, formation)));
+    const clusterIds = await Promise.all(others.map((voter) => this.#discover(voter, formation)));
     if (clusterIds.every((cluster) => cluster === formation.clusterId))
       await this.#format(formation.clusterId);
   }
@@ -216,7 +216,7 @@ class Bootstrap {
   }
 
   /** Returns the voter's cluster ID, or undefined if it is unformatted or unreachable. */
-  async #meet(
+  async #discover(
     voter: PeerAddress,
     formation: Formation | undefined,
   ): Promise<ClusterId | undefined> {
@@ -224,7 +224,12 @@ class Bootstrap {
     try {
       const requests = this.#requestsTo(voter);
       const request = { nodeId, storageId: localStorageId, formation };
-      const response = await callControl(requests, controlMethods.meet, request, requestTimeoutMs);
+      const response = await callControl(
+        requests,
+        controlMethods.discover,
+        request,
+        requestTimeoutMs,
+      );
       if (response.clusterId !== undefined) return clusterId(response.clusterId);
       this.#emptyVoters.set(voter.nodeId, response);
     } catch {

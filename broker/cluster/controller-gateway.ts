@@ -117,7 +117,7 @@ interface AdminChanges {
       dryRun: boolean;
       expectedCandidates: readonly NodeId[];
     },
-    { candidates: readonly ElectionCandidate[]; hindrance?: string | undefined }
+    { candidates: readonly ElectionCandidate[]; blockedReason?: string | undefined }
   >;
   reassignPartition: Change<{
     topic: string;
@@ -132,9 +132,9 @@ interface AdminChanges {
     replace?: boolean | undefined;
   }>;
   transferController: Change<{ nodeId: NodeId }, { nodeId: NodeId }>;
-  finaliseFeatures: Change<
+  finalizeFeatures: Change<
     { level: number; validateOnly?: boolean | undefined },
-    { level: number; hindrance?: string | undefined }
+    { level: number; blockedReason?: string | undefined }
   >;
 }
 
@@ -143,9 +143,9 @@ interface ElectionCandidate {
   readonly nodeId: NodeId;
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
-  readonly recordsLostAtLeast: number;
+  readonly minRecordsLost: number;
   readonly suspect: boolean;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** Selects entries of the controller's event journal. An empty `kind` or `subject` matches all. */
@@ -172,7 +172,7 @@ interface ClusterEvent {
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   readonly revision: Revision;
 }
 

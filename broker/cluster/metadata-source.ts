@@ -63,7 +63,7 @@ export async function waitForRevision(
   if (metadata.isClosed) throw brokerShuttingDown();
   const { revision } = metadata.image;
   const message = `timed out waiting for metadata revision ${minRevision}; this broker is at ${revision}`;
-  throw new HighwaterError('STALE_METADATA', message, { facts: { revision, minRevision } });
+  throw new HighwaterError('STALE_METADATA', message, { details: { revision, minRevision } });
 }
 
 export function brokerShuttingDown(): HighwaterError {

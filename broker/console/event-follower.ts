@@ -51,7 +51,7 @@ export class EventFollower {
           ];
     // Sorts after the journal's events of the same revision.
     const position = { revision: image.revision, sequence: Number.MAX_SAFE_INTEGER };
-    this.#add([{ ...position, term, wallMs, kind, subject: `node ${node}`, reason, evidence: {} }]);
+    this.#add([{ ...position, term, wallMs, kind, subject: `node ${node}`, reason, details: {} }]);
   }
 
   /** Reads the next page, unless a read is already in flight. */
@@ -72,7 +72,7 @@ export class EventFollower {
     if (page === undefined) return;
     const { events, term } = page;
     this.#add(
-      events.map(({ sequence, revision, wallMs, kind, subject, reason, evidence }) => ({
+      events.map(({ sequence, revision, wallMs, kind, subject, reason, details }) => ({
         sequence,
         term,
         revision,
@@ -80,7 +80,7 @@ export class EventFollower {
         kind,
         subject,
         reason,
-        evidence: Object.fromEntries(evidence),
+        details: Object.fromEntries(details),
       })),
     );
   }

@@ -124,7 +124,7 @@ function readBatches(
       from,
       to: 'latest',
       level: 'any',
-      prefetchBytesMax: 1024 * 1024,
+      maxPrefetchBytes: 1024 * 1024,
       signal,
       ...source,
     })

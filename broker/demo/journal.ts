@@ -9,7 +9,7 @@ const hiddenKinds = new Set([
   'cluster-formed',
   'broker-registered',
   'topic-created',
-  'features-finalised',
+  'features-finalized',
   'broker-intent-changed',
 ]);
 
@@ -51,13 +51,13 @@ async function follow(
 }
 
 /** For example `leader-elected orders/0: leader-lost (leader 3; leaderEpoch 2; …)`. */
-export function formatEvent({ kind, subject, reason, evidence }: ClusterEvent): string {
-  const details = Object.entries(evidence)
+export function formatEvent({ kind, subject, reason, details }: ClusterEvent): string {
+  const summary = Object.entries(details)
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name} ${value.replace(/^(\d+)\.\d+$/, '$1')}`)
     .join('; ');
   const cause = reason === '' ? '' : `: ${reason}`;
-  return `${kind} ${subject}${cause}${details === '' ? '' : ` (${details})`}`;
+  return `${kind} ${subject}${cause}${summary === '' ? '' : ` (${summary})`}`;
 }
 
 /** One replica's election report. */
@@ -99,19 +99,19 @@ export async function waitForElection(
 }
 
 /** Returns undefined if the event is not an election. */
-export function parseElection({ kind, evidence }: ClusterEvent): ObservedElection | undefined {
+export function parseElection({ kind, details }: ClusterEvent): ObservedElection | undefined {
   if (kind !== 'leader-elected' && kind !== 'unclean-election') return undefined;
-  const reports = parseReports(evidence['answers'] ?? '');
+  const reports = parseReports(details['reports'] ?? '');
   const [best] = reports
     .filter(({ isSuspect }) => !isSuspect)
     .toSorted((a, b) => b.epoch - a.epoch || b.end - a.end);
-  const leader = Number(evidence['leader'] ?? 0);
+  const leader = Number(details['leader'] ?? 0);
   // In a tie, any of the best replicas may win.
   const winner = reports.find(({ node }) => node === leader);
   const isBest = winner?.epoch === best?.epoch && winner?.end === best?.end;
   return {
     leader,
-    epoch: Number(evidence['leaderEpoch'] ?? 0),
+    epoch: Number(details['leaderEpoch'] ?? 0),
     reports,
     best: isBest ? leader : (best?.node ?? 0),
   };

@@ -8,7 +8,7 @@ const size = { width: 860, height: 260, left: 64, right: 16, top: 16, bottom: 34
 const barHeight = 26;
 const barLabelWidth = 230;
 /** Number of series colours in the style sheet. Further series reuse them. */
-export const seriesColours = 6;
+export const seriesColors = 6;
 const gridLines = 4;
 /** Labels of marks take turns on this many rows, so that close ones do not overlap. */
 const markRows = 4;
@@ -36,10 +36,10 @@ function linesSvg(plot: LinePlot, marks: readonly PlotMark[]): string {
   const seconds = ticks(minMs / 1_000, maxMs / 1_000);
   const paths = [...plot.series.values()].map(
     (series, index) =>
-      `<path class="line s${index % seriesColours}" d="${svgPath(series, plot.shape, { x, y })}"/>`,
+      `<path class="line s${index % seriesColors}" d="${svgPath(series, plot.shape, { x, y })}"/>`,
   );
   const names = [...plot.series.keys()].map(
-    (name, index) => `<span class="key k${index % seriesColours}">${escapeHtml(name)}</span>`,
+    (name, index) => `<span class="key k${index % seriesColors}">${escapeHtml(name)}</span>`,
   );
   return [
     `<svg viewBox="0 0 ${size.width} ${size.height}" role="img" aria-label="${escapeHtml(plot.title)}">`,

@@ -61,13 +61,13 @@ export class Probes {
       this.history.acknowledged(value, receipt.offset);
       return result('acknowledged', receipt);
     } catch (caught) {
-      const { code, outcome, facts } = HighwaterError.from(caught);
+      const { code, outcome, details } = HighwaterError.from(caught);
       this.history.failed(value, outcome);
       this.#recording?.mark(
         'refusal',
         `acks=${acks} write ${outcome === 'not-written' ? 'refused' : 'timed out'}`,
       );
-      return result(`${facts['lastCode'] ?? code}, ${outcome}`);
+      return result(`${details['lastCode'] ?? code}, ${outcome}`);
     } finally {
       await producer.close();
     }

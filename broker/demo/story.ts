@@ -9,24 +9,24 @@ import type { Recording, TimelineEntry, TimelineEntryKind } from './recording.ts
 export interface TerminalStyle {
   /** Maximum line length. */
   readonly width: number;
-  readonly hasColour: boolean;
+  readonly hasColor: boolean;
 }
 
 const defaultWidth = 100;
 const minWidth = 40;
 const maxWidth = 120;
 const escape = '\u001b[';
-const colours = { bold: '1', dim: '2', red: '31', green: '32', yellow: '33', cyan: '36' } as const;
-type Colour = keyof typeof colours;
+const colors = { bold: '1', dim: '2', red: '31', green: '32', yellow: '33', cyan: '36' } as const;
+type Color = keyof typeof colors;
 
 const entryStyles: Readonly<
-  Record<TimelineEntryKind, { readonly mark: string; readonly colour?: Colour }>
+  Record<TimelineEntryKind, { readonly mark: string; readonly color?: Color }>
 > = {
-  chapter: { mark: '■', colour: 'bold' },
+  chapter: { mark: '■', color: 'bold' },
   step: { mark: '•' },
-  explanation: { mark: '?', colour: 'cyan' },
-  observation: { mark: '→', colour: 'yellow' },
-  event: { mark: '·', colour: 'dim' },
+  explanation: { mark: '?', color: 'cyan' },
+  observation: { mark: '→', color: 'yellow' },
+  event: { mark: '·', color: 'dim' },
 };
 
 /** Output that is not a terminal gets no colour and the default width. */
@@ -35,10 +35,10 @@ export function detectStyle(
   environment: Readonly<Record<string, string | undefined>>,
 ): TerminalStyle {
   const { columns } = output;
-  const isColourDisabled = (environment['NO_COLOR'] ?? '') !== '' || environment['TERM'] === 'dumb';
+  const isColorDisabled = (environment['NO_COLOR'] ?? '') !== '' || environment['TERM'] === 'dumb';
   return {
     width: Math.min(maxWidth, Math.max(minWidth, columns ?? defaultWidth)),
-    hasColour: columns !== undefined && !isColourDisabled,
+    hasColor: columns !== undefined && !isColorDisabled,
   };
 }
 
@@ -98,19 +98,19 @@ export class Story {
 
   #narrate(kind: TimelineEntryKind, text: string): void {
     const entry = this.#recording.add(kind, text);
-    const { mark, colour } = entryStyles[kind];
-    this.#printWrapped(`${formatTime(entry)} ${mark} `, 10, text, colour);
+    const { mark, color } = entryStyles[kind];
+    this.#printWrapped(`${formatTime(entry)} ${mark} `, 10, text, color);
   }
 
-  #printWrapped(head: string, indent: number, text: string, colour?: Colour): void {
+  #printWrapped(head: string, indent: number, text: string, color?: Color): void {
     wrapText(text, this.#style.width - indent).forEach((line, index) => {
       const before = index === 0 ? head : ' '.repeat(indent);
-      this.#print(before + (colour === undefined ? line : this.#colourize(line, colour)));
+      this.#print(before + (color === undefined ? line : this.#colourize(line, color)));
     });
   }
 
-  #colourize(text: string, colour: Colour): string {
-    return this.#style.hasColour ? `${escape}${colours[colour]}m${text}${escape}0m` : text;
+  #colourize(text: string, color: Color): string {
+    return this.#style.hasColor ? `${escape}${colors[color]}m${text}${escape}0m` : text;
   }
 }
 

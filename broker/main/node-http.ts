@@ -121,7 +121,7 @@ export function consoleClientFactory(
       },
       {
         brokers,
-        clientId: 'dashboard',
+        clientId: 'console',
         connectTimeoutMs: 3_000,
         allowPlaintextPassword,
         // If only this node lacks a tokens file, its users must not get the node's own roles.

@@ -210,9 +210,9 @@ function createNetwork(
 }
 
 function linkCredentials(certificates: Certificates | undefined): LinkCredentials | undefined {
-  if (certificates?.authority === undefined) return undefined;
-  const { certificate, key, authority } = certificates;
-  return { certificate, key, authority };
+  if (certificates?.ca === undefined) return undefined;
+  const { certificate, key, ca } = certificates;
+  return { certificate, key, ca };
 }
 
 /** Empty if unavailable, in which case every unclean shutdown is treated as a power loss. */

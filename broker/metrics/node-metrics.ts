@@ -29,7 +29,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   );
   addQuorumGauges(registry, node);
   registry.gauge(
-    'highwater_certificate_expires_seconds',
+    'highwater_certificate_expiry_timestamp_seconds',
     "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
     () => {
       const expiresMs = node.certificateExpiresMs();
@@ -98,14 +98,14 @@ function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
     () => Number(node.isActiveController()),
   );
   registry.gauge(
-    'highwater_in_touch_with_controllers',
+    'highwater_controller_quorum_reachable',
     '1 if this node is in contact with a majority of the controllers, else 0. While 0, the partition gauges are stale.',
     () => Number(node.isInTouch()),
   );
   // A voter whose directory was wiped still becomes ready as a broker. Only this metric shows that
   // its vote is missing.
   registry.gauge(
-    'highwater_voters_silent',
+    'highwater_voters_unresponsive',
     'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
     () => node.unresponsiveVoters(5_000),
   );
@@ -153,7 +153,7 @@ function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): vo
     'Bytes sent to consumers. Excludes replication.',
     () => traffic.fetchedBytes,
   );
-  registry.histogram('highwater_produce_seconds', 'Produce request latency.', () => [
+  registry.histogram('highwater_produce_duration_seconds', 'Produce request latency.', () => [
     [{}, inSeconds(traffic.produceMs)],
   ]);
   registry.gauge(
@@ -167,7 +167,7 @@ function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): vo
     () => [...traffic.kafkaDisconnects].map(([reason, count]) => [{ reason }, count]),
   );
   registry.histogram(
-    'highwater_request_seconds',
+    'highwater_request_duration_seconds',
     'Unary request latency, by method. Fetch includes its wait for records.',
     () =>
       [...traffic.requestMs]

@@ -30,7 +30,7 @@ export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void
     ]),
   );
   registry.gauge(
-    'highwater_queue_oldest_seconds',
+    'highwater_queue_oldest_age_seconds',
     "Age of a queue's first unfinished record. Keep it well below the topic's retention.",
     from(({ oldestTimestampMs }) => [
       [

@@ -34,8 +34,8 @@ export function addReplicationMetrics(registry: MetricsRegistry, view: NodeView)
   );
   addLagGauges(registry, view);
   registry.gauge(
-    'highwater_queue_bytes',
-    'Queued bytes, by stage: `store` is appended but not yet stored, `followers` is sent but not yet acknowledged, `readers` is read from disk but not yet sent.',
+    'highwater_buffered_bytes',
+    'Buffered bytes, by stage: `store` is appended but not yet stored, `followers` is sent but not yet acknowledged, `readers` is read from disk but not yet sent.',
     () => queueSamples(view),
   );
 }

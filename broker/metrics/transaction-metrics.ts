@@ -37,7 +37,7 @@ export function addTransactionMetrics(registry: MetricsRegistry, node: NodeView)
     ]),
   );
   registry.gauge(
-    'highwater_transaction_oldest_seconds',
+    'highwater_transaction_oldest_age_seconds',
     "Age of this coordinator's oldest unfinished transaction, which delays committed reads of its partitions.",
     from(({ oldestMs }) => [[{}, oldestMs / 1_000]]),
   );

@@ -122,7 +122,7 @@ function buildLetter(
   origin: Origin,
   { attempts, reason }: DyingRecord,
 ): Letter {
-  const facts = {
+  const details = {
     ...origin,
     offset: cursor.offset,
     timestamp: cursor.timestamp,
@@ -137,13 +137,13 @@ function buildLetter(
   const pointer = {
     key: Buffer.from(`${origin.topic}/${origin.partition}@${cursor.offset}`),
     value: Buffer.alloc(0),
-    headers: toHeaders({ ...facts, omitted: true }),
+    headers: toHeaders({ ...details, omitted: true }),
   };
-  return [{ ...record, headers: [...headers, ...toHeaders(facts)] }, record, pointer];
+  return [{ ...record, headers: [...headers, ...toHeaders(details)] }, record, pointer];
 }
 
-function toHeaders(facts: object): PlainRecord['headers'] {
-  return Object.entries(facts).map(([name, value]) => ({
+function toHeaders(details: object): PlainRecord['headers'] {
+  return Object.entries(details).map(([name, value]) => ({
     key: deadLetterHeaderPrefix + name,
     value: Buffer.from(String(value)),
   }));

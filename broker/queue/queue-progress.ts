@@ -165,6 +165,6 @@ export function requireQueue(image: MetadataImage, name: string): QueueImage {
   const queue = image.queues.get(name);
   if (queue !== undefined) return queue;
   throw new HighwaterError('UNKNOWN_QUEUE', `queue "${name}" does not exist`, {
-    facts: { queue: name },
+    details: { queue: name },
   });
 }

@@ -106,7 +106,7 @@ export class ShareLeaders {
     if (workerErrors.includes(code)) return errorToFailure(caught);
     return createFailure('LEADER_NOT_AVAILABLE', {
       message: `queue "${leader.queue.name}" is unavailable on this partition: ${message}`,
-      facts: { cause: code },
+      details: { cause: code },
     });
   }
 

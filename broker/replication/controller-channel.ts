@@ -8,8 +8,8 @@
  * acknowledged earlier reports; with many elections, they alone could keep it from deciding any.
  */
 import type {
+  PartitionElectionReport,
   PartitionProposal,
-  PromiseAnswer,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -41,8 +41,8 @@ const maxReportsPerRequest = 5_000;
 export class ControllerChannel {
   readonly #options: ControllerChannelOptions;
   readonly #proposals: ProposalQueue;
-  #newReports: PromiseAnswer[] = [];
-  #repeatedReports: PromiseAnswer[] = [];
+  #newReports: PartitionElectionReport[] = [];
+  #repeatedReports: PartitionElectionReport[] = [];
   /** The number of unacknowledged report requests for each controller. */
   readonly #inFlight = new Map<NodeId, number>();
   readonly #openElections = new Map<Replica, LeaderEpoch>();
@@ -60,7 +60,7 @@ export class ControllerChannel {
 
   propose(replica: Replica, proposal: IsrProposal): void {
     const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = proposal;
-    const { reason, evidence, removedAt } = proposalReason(replica.state, proposal);
+    const { reason, details, removedAt } = proposalReason(replica.state, proposal);
     const base = this.#baseProposal(replica, leaderEpoch);
     this.#lagMeter.measure(replica.log, removedAt, (measured) => {
       const bytes = Array.from(
@@ -70,7 +70,7 @@ export class ControllerChannel {
       const wire: PartitionProposal = {
         ...base,
         reason,
-        evidence: new Map([...evidence, ...bytes]),
+        details: new Map([...details, ...bytes]),
         partitionEpoch,
         isr,
         semiSync: semiSync === 'keep' ? 'unspecified' : semiSync,
@@ -92,7 +92,7 @@ export class ControllerChannel {
   transferReady(replica: Replica, successor: NodeId, leaderEpoch: LeaderEpoch): void {
     this.#proposals.add({
       replica,
-      wire: { ...this.#baseProposal(replica, leaderEpoch), handedOverTo: successor },
+      wire: { ...this.#baseProposal(replica, leaderEpoch), transferredTo: successor },
       proposal: undefined,
     });
   }
@@ -144,7 +144,7 @@ export class ControllerChannel {
       isr: [],
       semiSync: 'unspecified',
       reason: '',
-      evidence: new Map(),
+      details: new Map(),
       semiSyncReplicas: 0,
       resigns: false,
     };
@@ -163,15 +163,19 @@ export class ControllerChannel {
     }
   }
 
-  #sendReports(controller: NodeId, brokerEpoch: BrokerEpoch, all: readonly PromiseAnswer[]): void {
+  #sendReports(
+    controller: NodeId,
+    brokerEpoch: BrokerEpoch,
+    all: readonly PartitionElectionReport[],
+  ): void {
     const { nodeId, links } = this.#options;
     for (let i = 0; i < all.length; i += maxReportsPerRequest) {
       const reports = all.slice(i, i + maxReportsPerRequest);
-      const message = { nodeId, brokerEpoch, answers: reports };
+      const message = { nodeId, brokerEpoch, reports };
       this.#inFlight.set(controller, (this.#inFlight.get(controller) ?? 0) + 1);
       // Failures are ignored because the reports are repeated anyway.
       links
-        .call(controller, controlMethods.promiseAnswers, message, requestTimeoutMs)
+        .call(controller, controlMethods.electionReports, message, requestTimeoutMs)
         .catch(() => undefined)
         .finally(() => this.#onReportsDone(controller));
     }

@@ -235,8 +235,8 @@ export class LogMaintenance {
       } catch (error) {
         const { topicId, partition } = driver;
         const message = 'Retention, compaction or scrubbing failed for a log and will be retried.';
-        const facts = { topicId, partition, error: String(error) };
-        this.#options.logger.warn('log-maintenance-failed', message, facts);
+        const details = { topicId, partition, error: String(error) };
+        this.#options.logger.warn('log-maintenance-failed', message, details);
       }
     }
   }
@@ -282,16 +282,16 @@ export class LogMaintenance {
     this.counts.compactions += passes;
     this.counts.compactedBytes += bytesBefore;
     this.counts.recordsDropped += recordsDropped;
-    const facts = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
+    const details = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
     if (kind !== 'damaged' && kind !== 'no-space')
-      return logger.info('log-compacted', 'A log was compacted.', { ...facts, recordsDropped });
+      return logger.info('log-compacted', 'A log was compacted.', { ...details, recordsDropped });
     const message =
       'Cannot compact a log, because it is corrupt or the disk lacks space (see "outcome").';
-    logger.warn('compaction-blocked', message, { ...facts, recordsDropped, ...damage });
+    logger.warn('compaction-blocked', message, { ...details, recordsDropped, ...damage });
     if (damage === undefined) return;
     // Request a scrub as a reader would. Otherwise every compaction would stop at the same place.
     driver.log.corruptFiles.record(
-      new HighwaterError('DAMAGED_LOG', damage.reason, { facts: damage }),
+      new HighwaterError('DAMAGED_LOG', damage.reason, { details: damage }),
     );
   }
 
@@ -346,5 +346,5 @@ function isFullyReplicated(driver: PartitionDriver): boolean {
 }
 
 function hasFailedLog({ state: { role } }: PartitionDriver): boolean {
-  return role.kind === 'stopped' && role.why === 'log-failed';
+  return role.kind === 'stopped' && role.reason === 'log-failed';
 }

@@ -502,7 +502,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     const { role } = this.state;
     if (role.kind === 'follower' && role.phase === 'closed')
       this.#node.streams.scheduleReopen(this, role.leader);
-    if (role.kind === 'stopped' && role.why === 'log-failed') this.#onUnhealthy(this);
+    if (role.kind === 'stopped' && role.reason === 'log-failed') this.#onUnhealthy(this);
     if (this.#isTicking || !needsTicks(this.state)) return;
     this.#isTicking = true;
     this.#node.requestTicks(this);

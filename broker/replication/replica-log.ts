@@ -467,7 +467,7 @@ class CorruptFiles {
     const error = normalizeError(caught);
     // A missing file may just have been truncated or deleted. The scrub will decide.
     const isMissing = caught instanceof FileSystemError && caught.isMissing;
-    const path = isMissing ? caught.path : String(error.facts['path']);
+    const path = isMissing ? caught.path : String(error.details['path']);
     if ((isMissing || error.code === 'DAMAGED_LOG') && !this.#seen.has(path)) {
       this.#seen.add(path);
       this.#queue.push(path);
@@ -486,5 +486,5 @@ function normalizeError(caught: unknown): HighwaterError {
   if (!(caught instanceof FileSystemError) || !caught.isUnreadable)
     return HighwaterError.from(caught);
   const { message, path } = caught;
-  return new HighwaterError('DAMAGED_LOG', message, { cause: caught, facts: { path } });
+  return new HighwaterError('DAMAGED_LOG', message, { cause: caught, details: { path } });
 }

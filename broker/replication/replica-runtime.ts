@@ -60,8 +60,8 @@ export class ReplicaRuntime implements ReplicaNode {
   }
 
   record(replica: PartitionDriver, event: PartitionEvent): void {
-    const { event: name, ...evidence } = event;
-    const fields = { ...this.#logFields(replica), ...evidence };
+    const { event: name, ...details } = event;
+    const fields = { ...this.#logFields(replica), ...details };
     const message = eventMessages[name];
     const isDataLoss =
       name === 'committed-records-truncated' ||

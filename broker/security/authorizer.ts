@@ -15,7 +15,7 @@ import {
   clusterResourceName,
   type ResourceType,
 } from '../../proto/model/acls.ts';
-import type { ErrorCode, ErrorFacts } from '../../proto/model/errors.ts';
+import type { ErrorCode, ErrorDetails } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { Principal } from './authenticator.ts';
@@ -31,7 +31,7 @@ export type Resource =
 interface Denial {
   readonly code: ErrorCode;
   readonly message: string;
-  readonly facts: ErrorFacts;
+  readonly details: ErrorDetails;
 }
 
 interface AclWatch {
@@ -124,7 +124,7 @@ export class Authorizer {
       return {
         code: notLoadedCodes[resourceType],
         message: 'this node has not loaded the ACLs yet',
-        facts: {},
+        details: {},
       };
     const resourceName =
       resource.kind === 'cluster'
@@ -137,7 +137,7 @@ export class Authorizer {
     return {
       code: 'PERMISSION_DENIED',
       message: `principal "${principal.name}" is not authorized: it needs the ${operation} permission on ${target}`,
-      facts: {
+      details: {
         principal: principal.name,
         operation,
         resourceType,

@@ -17,16 +17,12 @@ type Path = readonly X509Certificate[];
 /** Picks the currently valid path that expires last or, if none is valid, the last to expire. */
 export function findCertificatePath(
   chain: Buffer,
-  authority: Buffer | undefined,
+  ca: Buffer | undefined,
   nowMs: number,
 ): CertificatePath {
   const leaf = new X509Certificate(chain);
-  const intermediates = parsePem(chain).filter(({ ca }) => ca);
-  const trusted = trustedPaths(
-    [leaf],
-    intermediates,
-    authority === undefined ? [] : parsePem(authority),
-  );
+  const intermediates = parsePem(chain).filter((certificate) => certificate.ca);
+  const trusted = trustedPaths([leaf], intermediates, ca === undefined ? [] : parsePem(ca));
   // Without a trusted path, we do not know which roots clients have. They may trust any issuer
   // above the leaf's own, so only the leaf and its direct issuer count.
   const directIssuers = findIssuers([leaf], intermediates).filter(

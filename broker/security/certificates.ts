@@ -26,7 +26,7 @@ export interface Certificates {
   readonly certificate: Buffer;
   readonly key: Buffer;
   /** The CA bundle from `tls-ca`. Without it, nodes do not authenticate each other. */
-  readonly authority: Buffer | undefined;
+  readonly ca: Buffer | undefined;
   /** The earliest expiry on the path from the node's certificate to its root. */
   readonly expiresMs: number;
 }
@@ -79,10 +79,10 @@ export function usesHttps(config: NodeConfig): boolean {
 
 /** TLS options for the client and HTTP listeners. */
 export function listenerTls(certificates: NodeCertificates, isMutual: boolean): ReloadableTls {
-  const toServerTls = ({ certificate, key, authority }: Certificates): ServerTls => ({
+  const toServerTls = ({ certificate, key, ca }: Certificates): ServerTls => ({
     certificate,
     key,
-    ...(authority && isMutual ? { clientAuthority: authority } : {}),
+    ...(ca && isMutual ? { clientCa: ca } : {}),
   });
   return {
     get current() {
@@ -108,10 +108,10 @@ export function namedListenerTls(
 }
 
 /** TLS options for a node acting as a client of its cluster. Trusts a self-signed certificate. */
-export function internalClientTls({ certificate, key, authority }: Certificates): ClientTls {
+export function internalClientTls({ certificate, key, ca }: Certificates): ClientTls {
   const leaf = new X509Certificate(certificate);
-  const trusted = authority ?? (leaf.checkIssued(leaf) ? certificate : undefined);
-  return { certificate, key, ...(trusted === undefined ? {} : { authority: trusted }) };
+  const trusted = ca ?? (leaf.checkIssued(leaf) ? certificate : undefined);
+  return { certificate, key, ...(trusted === undefined ? {} : { ca: trusted }) };
 }
 
 /** Finds partial TLS settings, which would leave traffic unencrypted while looking secure. */
@@ -137,15 +137,15 @@ function readCertificates(
     files = {
       certificate: readFile(config.tlsCert),
       key: readFile(config.tlsKey),
-      authority: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
+      ca: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
     };
-    if (files.authority !== undefined) validateCaCertificate(files.authority);
+    if (files.ca !== undefined) validateCaCertificate(files.ca);
     // With a malformed chain, grpc-js would silently drop every new connection.
     checkChain(files.certificate);
     keyMatches = new X509Certificate(files.certificate).checkPrivateKey(
       createPrivateKey(files.key),
     );
-    path = findCertificatePath(files.certificate, files.authority, nowMs);
+    path = findCertificatePath(files.certificate, files.ca, nowMs);
   } catch (cause) {
     throw new HighwaterError(
       'INVALID_CONFIG',
@@ -174,7 +174,6 @@ function areEqual(a: Certificates, b: Certificates): boolean {
   return (
     a.certificate.equals(b.certificate) &&
     a.key.equals(b.key) &&
-    (a.authority === b.authority ||
-      (b.authority !== undefined && a.authority?.equals(b.authority) === true))
+    (a.ca === b.ca || (b.ca !== undefined && a.ca?.equals(b.ca) === true))
   );
 }

@@ -81,6 +81,6 @@ function checksumLine(body: string): string {
 
 function checksumError(path: string): HighwaterError {
   return new HighwaterError('DAMAGED_LOG', `${path} is damaged: its checksum does not match.`, {
-    facts: { path },
+    details: { path },
   });
 }

@@ -82,7 +82,7 @@ export class DataDirectory {
         'INVALID_CONFIG',
         `Another process is using the data directory ${path}.`,
         {
-          facts: { path },
+          details: { path },
         },
       );
     }
@@ -201,7 +201,7 @@ export async function readIdentity(
     throw new HighwaterError(
       'UNSUPPORTED_VERSION',
       `${path} has format ${String(format)}; this version reads format ${directoryFormat}.`,
-      { facts: { format: String(format), supported: directoryFormat } },
+      { details: { format: String(format), supported: directoryFormat } },
     );
   }
   if (

@@ -117,7 +117,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** The HTTP address of each node, which serves its web console, metrics and health checks. */
-  get dashboards(): readonly string[] {
+  get httpAddresses(): readonly string[] {
     return this.#layout.nodes.map((node) => node.http);
   }
 

@@ -223,6 +223,6 @@ export class PartitionBucket {
 
 function damagedObject(key: string, problem: string): HighwaterError {
   return new HighwaterError('DAMAGED_LOG', `object ${key} in remote storage ${problem}`, {
-    facts: { object: key },
+    details: { object: key },
   });
 }

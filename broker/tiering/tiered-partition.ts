@@ -134,7 +134,7 @@ export class TieredPartition implements RemoteTier {
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${from} is neither on this replica nor in remote storage`,
-      { facts: { logStartOffset, logEndOffset } },
+      { details: { logStartOffset, logEndOffset } },
     );
   }
 

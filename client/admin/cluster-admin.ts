@@ -160,11 +160,11 @@ export interface LossPreviewInfo {
   /** The offset up to which the replica's log is durable under the topic's flush policy. */
   readonly storedEnd: bigint;
   /** A lower bound on the records lost. Replicas that have not responded may hold more. */
-  readonly recordsLostAtLeast: number;
+  readonly minRecordsLost: number;
   /** Whether the replica may have lost records that it had acknowledged. */
   readonly suspect: boolean;
   /** The controller's human-readable assessment of the candidate. */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The result of {@link Admin.elect}. */
@@ -234,7 +234,7 @@ export class ClusterAdmin {
       dryRun: options.dryRun ?? false,
       expectedCandidates: (options.expectedCandidates ?? []).map(validateNodeId),
     };
-    const { candidates, hindrance: blockedReason } = await this.#calls.change(
+    const { candidates, blockedReason } = await this.#calls.change(
       adminService.electLeader,
       request,
       options,
@@ -296,11 +296,11 @@ export class ClusterAdmin {
     limits?: CallLimits,
   ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }> {
     const response = await this.#calls.change(
-      adminService.finaliseFeatures,
+      adminService.finalizeFeatures,
       { requestId: this.#calls.requestId(), level: validateCount(level, 0, 'feature level') },
       limits,
     );
-    return { level: response.level, blockedReason: response.hindrance };
+    return { level: response.level, blockedReason: response.blockedReason };
   }
 
   async #changeVoter(

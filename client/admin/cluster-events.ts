@@ -62,7 +62,7 @@ export interface ClusterEvent {
   /** A human-readable explanation. */
   readonly reason: string;
   /** Supporting details. The keys depend on `kind`. */
-  readonly evidence: Readonly<Record<string, string>>;
+  readonly details: Readonly<Record<string, string>>;
   /** The metadata revision of the event, which orders events across controllers. */
   readonly revision: number;
 }
@@ -200,5 +200,5 @@ async function* readStream(
 }
 
 function toClusterEvent(event: JournalEvent): ClusterEvent {
-  return { ...event, evidence: Object.fromEntries(event.evidence) };
+  return { ...event, details: Object.fromEntries(event.details) };
 }

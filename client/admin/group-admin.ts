@@ -18,7 +18,7 @@ import { forwardAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
-import { formatCommitNote, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
+import { formatCommitMetadata, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
@@ -62,7 +62,7 @@ export interface GroupMemberInfo {
   /** Member ID. */
   readonly member: string;
   /** Static instance ID, or empty for a dynamic member. */
-  readonly instance: string;
+  readonly instanceId: string;
   /** The `clientId` that the member connected with, or empty. */
   readonly clientId: string;
   /** The IP address that the member connects from. Empty while it is disconnected. */
@@ -310,8 +310,8 @@ function noCoordinatorError(): HighwaterError {
 /** Whether some partition of the groups topic was covered by no broker's response. */
 function haveGap([first, ...others]: readonly ListGroupsResponse[]): boolean {
   const isLeftOut = (partition: number): boolean =>
-    others.every(({ leftOut }) => leftOut.includes(partition));
-  return first?.leftOut.some(isLeftOut) === true;
+    others.every(({ omittedPartitions }) => omittedPartitions.includes(partition));
+  return first?.omittedPartitions.some(isLeftOut) === true;
 }
 
 /** Returns the name up to which all pages are complete, or undefined if no broker has more. */
@@ -329,11 +329,11 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
     state,
     generation: BigInt(generation),
     assignor,
-    members: members.map(({ member, instance, clientHost, remoteHost, owned, assigned }) => ({
+    members: members.map(({ member, instanceId, clientId, clientHost, owned, assigned }) => ({
       member,
-      instance,
-      clientId: clientHost,
-      clientHost: remoteHost,
+      instanceId,
+      clientId,
+      clientHost,
       held: partitionNames(owned),
       target: partitionNames(assigned),
     })),
@@ -469,7 +469,7 @@ async function resetGroup(
       topic: '',
       partition,
       position: { offset: start.offset, leaderEpoch: start.epoch ?? leaderEpoch(0) },
-      note: formatCommitNote(initialPartitionCount),
+      metadata: formatCommitMetadata(initialPartitionCount),
     }));
     const errors = await coordinator.commit(
       { group, member: '', generation: 0, offsets: commits, requestId: context.calls.requestId() },

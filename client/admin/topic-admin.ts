@@ -122,7 +122,7 @@ export interface SettingInfo {
   /** False if the value was set explicitly for this topic. */
   readonly isDefault: boolean;
   /** A description of the setting. */
-  readonly meaning: string;
+  readonly description: string;
 }
 
 /** The result of {@link Admin.describeTopic}. */
@@ -325,7 +325,7 @@ export class TopicAdmin {
     const topic = find();
     if (topic === undefined)
       throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(name)} does not exist`, {
-        facts: { topic: name },
+        details: { topic: name },
       });
     selectPartitions(topic, partition);
     return topic.topicId;

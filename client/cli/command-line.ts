@@ -177,14 +177,14 @@ function reportFailure(caught: unknown, { command, args, host, output }: Invocat
   if (error.code === 'INTERNAL' && caught instanceof Error) output.note(caught.stack ?? '');
   if (error.code === 'CONTROLLER_NOT_AVAILABLE') {
     output.note(
-      error.facts['unregistered'] === undefined
+      error.details['unregistered'] === undefined
         ? 'No controller is active. A majority of the voters must be running.'
         : 'The broker cannot reach an active controller (which needs a majority of the voters), or its registration was rejected. Check /readyz and the log of that node.',
     );
     return exitCodes.unreachable;
   }
   if (error.code !== 'CONNECTION_LOST') return exitCodes.failed;
-  if (error.facts['brokers'] === undefined) {
+  if (error.details['brokers'] === undefined) {
     output.note(
       'The cluster is reachable, but this broker is not. Run "highwater cluster describe".',
     );
@@ -193,13 +193,13 @@ function reportFailure(caught: unknown, { command, args, host, output }: Invocat
   const hasBrokers =
     args.some((arg) => /^(--brokers|-b)/.test(arg)) ||
     host.environment['HIGHWATER_BROKERS'] !== undefined ||
-    error.facts['brokers'] !== '127.0.0.1:9092';
+    error.details['brokers'] !== '127.0.0.1:9092';
   output.note(connectionHint(error, hasBrokers));
   return exitCodes.unreachable;
 }
 
-function connectionHint({ facts }: HighwaterError, hasBrokers: boolean): string {
-  const { certificate, hasCertificate } = facts;
+function connectionHint({ details }: HighwaterError, hasBrokers: boolean): string {
+  const { certificate, hasCertificate } = details;
   if (certificate === 'wanted')
     return 'Provide a client certificate with --tls-cert and --tls-key.';
   if (certificate === 'expired')

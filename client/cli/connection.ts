@@ -134,8 +134,8 @@ async function warnIfNoController(
 /** Adds the most similar existing topic to an UNKNOWN_TOPIC error. Uses only cached metadata. */
 async function addTopicSuggestion({ admin }: Client, error: unknown): Promise<unknown> {
   if (!(error instanceof HighwaterError) || error.code !== 'UNKNOWN_TOPIC') return error;
-  const { code, message, outcome, facts } = error;
-  const { topic } = facts;
+  const { code, message, outcome, details } = error;
+  const { topic } = details;
   if (topic === undefined) return error;
   const names = (await admin.listTopics({ cached: true })).map(({ name }) => name);
   const nearest = nearestWord(topic, names);
@@ -143,7 +143,7 @@ async function addTopicSuggestion({ admin }: Client, error: unknown): Promise<un
   return new HighwaterError(code, `${message}. Did you mean "${nearest}"?`, {
     cause: error,
     outcome,
-    facts,
+    details,
   });
 }
 
@@ -169,9 +169,9 @@ function loadTls(context: CommandContext): ClientTls | undefined {
   // Container templates set unused variables to "", so treat those as unset, as the server does.
   const variable = (name: string): string | undefined =>
     context.environment[name] === '' ? undefined : context.environment[name];
-  const authority = context.option('tls-ca') ?? context.environment['HIGHWATER_CLIENT_TLS_CA'];
+  const ca = context.option('tls-ca') ?? context.environment['HIGHWATER_CLIENT_TLS_CA'];
   // The CA is the exception: a template mistake must not disable TLS and expose the token.
-  if (authority === '')
+  if (ca === '')
     throw new UsageError(
       '--tls-ca or HIGHWATER_CLIENT_TLS_CA is empty. Set it to a file, or unset it to connect without TLS.',
     );
@@ -179,9 +179,9 @@ function loadTls(context: CommandContext): ClientTls | undefined {
   const key = context.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
   if ((certificate === undefined) !== (key === undefined))
     throw new UsageError('--tls-cert and --tls-key must be used together');
-  if (authority === undefined && certificate === undefined) return undefined;
+  if (ca === undefined && certificate === undefined) return undefined;
   return {
-    ...(authority === undefined ? {} : { authority: readPem('tls-ca', authority) }),
+    ...(ca === undefined ? {} : { ca: readPem('tls-ca', ca) }),
     ...(certificate === undefined || key === undefined
       ? {}
       : loadClientCertificate(certificate, key)),

@@ -252,8 +252,8 @@ function addressedChannel(
   const checkMisdirected = (error: HighwaterError): HighwaterError => {
     if (!isMisdirected(error)) return error;
     onMisdirected();
-    const { code, message, facts, outcome } = error;
-    return new HighwaterError(code, `${address}: ${message}`, { facts, outcome });
+    const { code, message, details, outcome } = error;
+    return new HighwaterError(code, `${address}: ${message}`, { details, outcome });
   };
   return {
     address,

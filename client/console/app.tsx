@@ -100,7 +100,7 @@ function App() {
       </button>
       <aside class="sidebar">
         <a class="brand" href="#/">
-          <img src="/dashboard/icon.svg" alt="" width="26" height="26" /> Highwater
+          <img src="/console/icon.svg" alt="" width="26" height="26" /> Highwater
         </a>
         <nav aria-label="Sections">
           {sections.map(({ label, kinds, icon }) => (

@@ -107,17 +107,17 @@ export class AssignmentManager {
       topicId,
       topic: '',
       partitions: partitions.map(partitionNumber),
-      given: [],
+      assignedGenerations: [],
     }));
   }
 
   /** Applies a new target assignment. */
   assign(assignment: Assignment): void {
     this.#assigned = new Map(
-      assignment.partitions.flatMap(({ topicId, partitions, given }) =>
+      assignment.partitions.flatMap(({ topicId, partitions, assignedGenerations }) =>
         partitions.map((partition, index): [string, AssignedPartition] => [
           partitionKey(topicId, partition),
-          { topicId, partition, generation: given[index] ?? 0 },
+          { topicId, partition, generation: assignedGenerations[index] ?? 0 },
         ]),
       ),
     );
@@ -219,7 +219,7 @@ export class AssignmentManager {
         owned.markReleased();
         if (this.findByName(owned.topicPartition) === owned)
           this.#ownedByName.delete(formatPartition(owned.topicPartition));
-        this.#emit('released', [owned]);
+        this.#emit('revoked', [owned]);
         onHeld();
         // The partition may have been assigned again, and need not wait for slower releases.
         this.#reconcileSoon();
@@ -292,7 +292,7 @@ export class AssignmentManager {
     this.stopFetching(owned);
   }
 
-  #emit(kind: 'assigned' | 'released' | 'lost', partitions: readonly OwnedPartition[]): void {
+  #emit(kind: 'assigned' | 'revoked' | 'lost', partitions: readonly OwnedPartition[]): void {
     const event: ConsumerEvent = {
       kind,
       partitions: partitions.map((owned) => owned.topicPartition),

@@ -53,8 +53,8 @@ export class ConsumerMonitor {
       case 'assigned':
         this.#awaitsPatternMatch = false;
         return this.#info('was assigned partitions', { partitions: event.partitions });
-      case 'released':
-        return this.#info('released partitions', { partitions: event.partitions });
+      case 'revoked':
+        return this.#info('revoked partitions', { partitions: event.partitions });
       case 'coordinator-lost':
         return this.#info('lost its coordinator', { err: event.error });
       case 'coordinator-found':

@@ -67,7 +67,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * its assignment.
    * @defaultValue dynamic membership
    */
-  readonly instance?: string;
+  readonly instanceId?: string;
   /**
    * The partition assignment strategy. The group uses the choice of its first member.
    * @defaultValue 'uniform'
@@ -98,7 +98,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * queued for busy handlers.
    * @defaultValue 8 MiB
    */
-  readonly prefetchBytesMax?: number;
+  readonly maxPrefetchBytes?: number;
   /**
    * A record that takes longer than this raises a `slow-handler` event.
    * @defaultValue 30000
@@ -129,7 +129,7 @@ export type ConsumerEvent =
   /** The consumer has started on these partitions. */
   | { readonly kind: 'assigned'; readonly partitions: readonly TopicPartition[] }
   /** These partitions were revoked. Final commits succeeded, unless `commit-failed` came first. */
-  | { readonly kind: 'released'; readonly partitions: readonly TopicPartition[] }
+  | { readonly kind: 'revoked'; readonly partitions: readonly TopicPartition[] }
   /** The session ended, so other members may already own these partitions. */
   | { readonly kind: 'lost'; readonly partitions: readonly TopicPartition[] }
   /** A partition's oldest record exceeded `slowHandlerMs`, including time queued in `run`. */
@@ -185,13 +185,13 @@ export function consumerSettings(options: ConsumerOptions<string | Topic>): Cons
       ['fail', 'earliest', 'latest'],
       'onOutOfRange',
     ),
-    instance: options.instance ?? '',
+    instanceId: options.instanceId ?? '',
     assignor: validateChoice(options.assignor ?? 'uniform', ['uniform', 'range'], 'assignor'),
     sessionTimeoutMs: positive(options.sessionTimeoutMs, 15_000, 'sessionTimeoutMs'),
     readFrom: validateChoice(options.readFrom ?? 'leader', ['leader', 'nearest'], 'readFrom'),
     isolation: validateChoice(options.isolation ?? 'committed', isolations, 'isolation'),
     rack: options.rack === '' ? undefined : options.rack,
-    prefetchBytesMax: positive(options.prefetchBytesMax, 8 * 1024 * 1024, 'prefetchBytesMax'),
+    maxPrefetchBytes: positive(options.maxPrefetchBytes, 8 * 1024 * 1024, 'maxPrefetchBytes'),
     slowHandlerMs: positive(options.slowHandlerMs, 30_000, 'slowHandlerMs'),
     releaseTimeoutMs: positive(options.releaseTimeoutMs, 60_000, 'releaseTimeoutMs'),
     closeTimeoutMs: positive(options.closeTimeoutMs, 5_000, 'closeTimeoutMs'),

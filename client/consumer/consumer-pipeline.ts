@@ -61,7 +61,7 @@ export class ConsumerPipeline {
       rack: settings.rack,
       level: 'session',
       isolation: settings.isolation,
-      prefetchBytesMax: settings.prefetchBytesMax,
+      maxPrefetchBytes: settings.maxPrefetchBytes,
       isOpenEnded: true,
     });
     this.assignments = this.#createAssignmentManager();
@@ -236,9 +236,9 @@ export class ConsumerPipeline {
   }
 
   /** Restarts a failed fetch. After a truncation, resumes where the log diverged. */
-  #retry(owned: OwnedPartition, { facts }: HighwaterError): void {
+  #retry(owned: OwnedPartition, { details }: HighwaterError): void {
     if (owned.isClosed || owned.isPaused || owned.cursor !== undefined) return;
-    const divergedAt = Number(facts['divergedAt']);
+    const divergedAt = Number(details['divergedAt']);
     // Keep the epoch, so that a further truncation is detected even before anything is read.
     if (divergedAt < owned.next.offset)
       owned.moveTo({ offset: offset(divergedAt), epoch: owned.next.epoch });
@@ -343,7 +343,7 @@ class UncommittedWork {
     this.#lost.delete(missed.key);
     const { topic, partition } = missed.topicPartition;
     const text = `cannot commit ${topic}/${partition}: the group session in which its records were handled has ended`;
-    throw new HighwaterError('STALE_GENERATION', text, { facts: { topic, partition } });
+    throw new HighwaterError('STALE_GENERATION', text, { details: { topic, partition } });
   }
 }
 

@@ -365,18 +365,18 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
 
 function notAssignedError(
   { topic, partition }: TopicPartition,
-  facts: { readonly offset?: number } = {},
+  details: { readonly offset?: number } = {},
 ): HighwaterError {
   return new HighwaterError(
     'STALE_GENERATION',
     `partition ${topic}/${partition} is not assigned to this consumer`,
     {
-      facts: { topic, partition, ...facts },
+      details: { topic, partition, ...details },
     },
   );
 }
 
 function beforeSeekError({ topic, partition }: TopicPartition, offset: number): HighwaterError {
   const text = `cannot commit offset ${offset} of ${topic}/${partition}: it was delivered before a seek`;
-  return new HighwaterError('STALE_GENERATION', text, { facts: { topic, partition, offset } });
+  return new HighwaterError('STALE_GENERATION', text, { details: { topic, partition, offset } });
 }

@@ -57,7 +57,7 @@ export async function fetchCommittedOffsets(
     topicId,
     topic: '',
     partitions: [partitionNumber(partition)],
-    given: [],
+    assignedGenerations: [],
   }));
   const { offsets } = await coordinator.call(
     groupService.fetchOffsets,

@@ -148,7 +148,7 @@ export class GroupMembership {
   async leave(deadlineMs: number): Promise<void> {
     this.#isLeaving = true;
     this.#heartbeatTimer?.cancel();
-    if (this.#settings.instance === '') await this.#sendLeave(deadlineMs);
+    if (this.#settings.instanceId === '') await this.#sendLeave(deadlineMs);
     this.#connection?.stream?.cancel();
   }
 
@@ -245,10 +245,10 @@ export class GroupMembership {
   }
 
   #hello(): MemberMessage {
-    const { group, topics, topicPattern, instance, assignor, sessionTimeoutMs } = this.#settings;
+    const { group, topics, topicPattern, instanceId, assignor, sessionTimeoutMs } = this.#settings;
     const { member } = this;
-    const clientHost = this.#context.channels.headers['highwater-client'] ?? '';
-    const hello = { group, member, instance, topics, topicPattern, assignor, clientHost };
+    const clientId = this.#context.channels.headers['highwater-client'] ?? '';
+    const hello = { group, member, instanceId, topics, topicPattern, assignor, clientId };
     return {
       message: {
         kind: 'hello',
@@ -309,7 +309,7 @@ export class GroupMembership {
       this.#endSession();
       // Another process took this instance ID. Rejoining would make the two evict each other
       // forever.
-      if (error.facts['replaced'] === 'true') this.#failPermanently(error);
+      if (error.details['replaced'] === 'true') this.#failPermanently(error);
       return;
     }
     if (error !== undefined && !isTransient(error)) {

@@ -113,7 +113,7 @@ export function runHandlers(
   let failed: { readonly error: unknown } | undefined;
   const lanes = new HandlerLanes({
     lanes: Math.min(maxLanes, concurrency),
-    maxQueuedBytes: pipeline.settings.prefetchBytesMax,
+    maxQueuedBytes: pipeline.settings.maxPrefetchBytes,
     guard: pipeline.source.guard,
     handle: (delivery, isCancelled) => retrying.handle(delivery, isCancelled),
     onRequeued: () => retrying.endPauses(),
@@ -247,7 +247,7 @@ class RetryingHandler {
           : `could not be checked: ${message}`;
       throw new HighwaterError(code, `deadLetter.topic "${topic}" ${problem}`, {
         cause: caught,
-        facts: { topic },
+        details: { topic },
       });
     }
   }
@@ -341,7 +341,7 @@ class RetryingHandler {
         `could not write to dead-letter topic "${topic}"; the record had failed with ${describeError(error)}`,
         {
           cause: caught,
-          facts: { topic },
+          details: { topic },
         },
       );
     }
@@ -404,11 +404,11 @@ function buildDeadLetters(
   };
   const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
   const kept = record.headers.filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix));
-  return [full, brief, {}].map((facts) => ({
+  return [full, brief, {}].map((details) => ({
     topic,
     key: record.key,
     value: record.value,
-    headers: [...kept, ...Object.entries<string>(facts).map(prefixHeader)],
+    headers: [...kept, ...Object.entries<string>(details).map(prefixHeader)],
   }));
 }
 

@@ -251,7 +251,11 @@ function toOffsetCommit({ owned, epochs, upTo, finished }: PendingCommit): Offse
     topic: '',
     partition: partitionNumber(owned.partition),
     position: upTo,
-    note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset), finished),
+    metadata: formatCommitMetadata(
+      owned.initialPartitionCount,
+      epochs.below(upTo.offset),
+      finished,
+    ),
   };
 }
 
@@ -273,16 +277,16 @@ function commitError(owned: OwnedPartition, error: HighwaterError): HighwaterErr
   const { topic, partition } = owned.topicPartition;
   return new HighwaterError(error.code, `cannot commit ${topic}/${partition}: ${error.message}`, {
     cause: error,
-    facts: { ...error.facts, topic, partition },
+    details: { ...error.details, topic, partition },
     outcome: error.outcome,
   });
 }
 
-const notePattern =
+const metadataPattern =
   /^began with (\d+) partitions(?:; read epoch (\d{1,15}) from (\d{1,15}))?(?:; finished (.+))?$/;
 
 /**
- * Formats the note stored with each commit. It is plain text because operators see it.
+ * Formats the metadata stored with each commit. It is plain text because operators see it.
  *
  * - The topic's partition count when the group began reading it distinguishes two kinds of
  *   uncommitted partition. One that was added later is read from its beginning; one whose owner
@@ -290,7 +294,7 @@ const notePattern =
  * - The start of the last epoch read is where the next owner resumes if that epoch is lost.
  * - The finished records are those handled beyond the offset, which the next owner skips.
  */
-export function formatCommitNote(
+export function formatCommitMetadata(
   initialPartitionCount: number,
   epochStart?: EpochStart,
   finished = '',
@@ -302,30 +306,30 @@ export function formatCommitNote(
   return parts.join('; ');
 }
 
-/** Drops the parts of a note that refer to leader epochs. Other clients' notes are unchanged. */
-export function withoutEpochs(note: string): string {
-  const count = notePattern.exec(note)?.[1];
-  return count === undefined ? note : formatCommitNote(Number(count));
+/** Drops the parts of commit metadata that refer to leader epochs. That of other clients is unchanged. */
+export function withoutEpochs(metadata: string): string {
+  const count = metadataPattern.exec(metadata)?.[1];
+  return count === undefined ? metadata : formatCommitMetadata(Number(count));
 }
 
-/** The note's finished records, still encoded. */
-export function parseFinished(note: string): string {
-  return notePattern.exec(note)?.[4] ?? '';
+/** The metadata's finished records, still encoded. */
+export function parseFinished(metadata: string): string {
+  return metadataPattern.exec(metadata)?.[4] ?? '';
 }
 
-/** Undefined if nothing was read before the commit, or if another client wrote the note. */
-export function parseEpochStart(note: string): EpochStart | undefined {
-  const [, , epoch, from] = notePattern.exec(note) ?? [];
+/** Undefined if nothing was read before the commit, or if another client wrote the metadata. */
+export function parseEpochStart(metadata: string): EpochStart | undefined {
+  const [, , epoch, from] = metadataPattern.exec(metadata) ?? [];
   return epoch === undefined ? undefined : { epoch: Number(epoch), from: Number(from) };
 }
 
-/** The lowest initial partition count per topic. Notes in other formats are ignored. */
+/** The lowest initial partition count per topic. Metadata in other formats is ignored. */
 export function parseInitialPartitionCounts(
-  commits: readonly { readonly topicId: TopicId; readonly note: string }[],
+  commits: readonly { readonly topicId: TopicId; readonly metadata: string }[],
 ): ReadonlyMap<TopicId, number> {
   const counts = new Map<TopicId, number>();
-  for (const { topicId, note } of commits) {
-    const count = notePattern.exec(note)?.[1];
+  for (const { topicId, metadata } of commits) {
+    const count = metadataPattern.exec(metadata)?.[1];
     if (count === undefined) continue;
     counts.set(topicId, Math.min(counts.get(topicId) ?? Number.POSITIVE_INFINITY, Number(count)));
   }

@@ -80,7 +80,7 @@ export async function openPartitions(
     committed.has(partitionKey(assigned.topicId, assigned.partition)),
   );
   const needsAllCommits = !isAllCommitted && settings.from === 'latest';
-  // Only the notes are needed. In a busy group, some offset is always part of a transaction.
+  // Only the commit metadata is needed. In a busy group, some offset is always part of a transaction.
   const initialCount = parseInitialPartitionCounts(
     needsAllCommits
       ? await fetchCommittedOffsets(coordinator, identity, [], { allowUnstable: true })
@@ -176,12 +176,12 @@ async function commitStartIfNeeded(
 
 function indexCommits(commits: readonly OffsetCommit[]): ReadonlyMap<string, CommittedPosition> {
   const found = new Map<string, CommittedPosition>();
-  for (const { topicId, partition, position, note } of commits) {
+  for (const { topicId, partition, position, metadata } of commits) {
     if (position === undefined) continue;
     found.set(partitionKey(topicId, partition), {
       start: toReadPosition(position),
-      epochStart: parseEpochStart(note),
-      finished: parseFinished(note),
+      epochStart: parseEpochStart(metadata),
+      finished: parseFinished(metadata),
     });
   }
   return found;

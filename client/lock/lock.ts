@@ -79,7 +79,7 @@ export class Lock implements LockGuard, AsyncDisposable {
     const found = topics.find((candidate) => candidate.name === name);
     if (found === undefined)
       throw new HighwaterError('UNKNOWN_TOPIC', `topic "${name}" does not exist`, {
-        facts: { topic: name },
+        details: { topic: name },
       });
     const { topicId, partitions } = found;
     const ends: FencedPartition[] = [];

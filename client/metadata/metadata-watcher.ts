@@ -172,7 +172,7 @@ export class MetadataWatcher {
   }
 
   #sendRequest(subscription: Subscription): void {
-    subscription.stream?.send({ revision: this.#view.revision, topics: [], takesParts: true });
+    subscription.stream?.send({ revision: this.#view.revision, topics: [], acceptsChunks: true });
     this.#startResponseTimer(subscription);
   }
 
@@ -221,7 +221,7 @@ export class MetadataWatcher {
         new HighwaterError(
           'CLUSTER_MISMATCH',
           `broker ${subscription.address} belongs to cluster ${update.clusterId}, but this client is connected to cluster ${known}`,
-          { facts: { expected: known, found: update.clusterId } },
+          { details: { expected: known, found: update.clusterId } },
         ),
       );
       return;

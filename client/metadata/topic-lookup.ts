@@ -40,6 +40,6 @@ export async function awaitTopic(
   await metadata.waitFor(isKnown, runtime.clock.now() + graceMs, signal);
   if (!isKnown())
     throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(topic)} does not exist`, {
-      facts: { topic },
+      details: { topic },
     });
 }

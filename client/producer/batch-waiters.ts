@@ -168,7 +168,7 @@ export class SendBatchWaiter implements GroupWaiter {
         {
           cause: error,
           outcome: isNothingWritten ? 'not-written' : 'maybe-written',
-          facts: { ...error.facts, written: this.#written, failed: this.#failed },
+          details: { ...error.details, written: this.#written, failed: this.#failed },
         },
       ),
     );

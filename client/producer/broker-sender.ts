@@ -42,7 +42,7 @@ interface BrokerSenderOptions {
   readonly onIdle: () => void;
   readonly codec: () => CompressionCodec | undefined;
   /** Silence after which a broker with requests in flight is probed. */
-  readonly silenceMs: number;
+  readonly probeAfterMs: number;
   readonly requestMetadata: () => void;
   /** Reports an error that no send waits for, because it was made with acks=none. */
   readonly onUntrackedError: (result: ProduceResponse | HighwaterError) => void;
@@ -82,8 +82,8 @@ export class BrokerSender implements PartitionLeader {
     this.address = options.address;
     this.reachability = new BrokerReachability(options);
     this.#options = options;
-    const { clock, channels, silenceMs } = options;
-    this.#liveness = new LivenessMonitor(clock, channels.headers, silenceMs);
+    const { clock, channels, probeAfterMs } = options;
+    this.#liveness = new LivenessMonitor(clock, channels.headers, probeAfterMs);
     this.#pumpSoon = oncePerTick(clock, () => this.pump());
   }
 
@@ -124,12 +124,12 @@ export class BrokerSender implements PartitionLeader {
 
   /** Called periodically while the producer has incomplete batches. */
   checkLiveness(nowMs: number): void {
-    const { silenceMs, requestMetadata } = this.#options;
+    const { probeAfterMs, requestMetadata } = this.#options;
     if (this.#stream?.pollMetadataCheck(nowMs) === true) requestMetadata();
     if (this.#requests.size === 0) return;
     // The metadata stream may use the same broker, and must move before the new leader is
     // announced.
-    if (this.#liveness.silentForMs(nowMs) >= silenceMs / 4) requestMetadata();
+    if (this.#liveness.silentForMs(nowMs) >= probeAfterMs / 4) requestMetadata();
     if (this.#stream !== undefined) void this.#closeIfUnresponsive(nowMs, this.#stream);
   }
 

@@ -34,10 +34,10 @@ export class BufferPool implements BufferAllocator {
   #freeBytes = 0;
   #useCounter = 0;
 
-  constructor(batchBytesTarget: number, bytesLeft: () => number, spareBytes = 0) {
+  constructor(targetBatchBytes: number, bytesLeft: () => number, spareBytes = 0) {
     this.#spareBytes = spareBytes;
     this.#bytesLeft = bytesLeft;
-    this.#largestBytes = Math.min(batchBytesTarget, limits.maxBatchBytes) + overshootBytes;
+    this.#largestBytes = Math.min(targetBatchBytes, limits.maxBatchBytes) + overshootBytes;
     for (let bytes = this.#largestBytes; bytes > minBufferBytes; bytes = Math.floor(bytes / 2))
       this.#sizeClasses.unshift({ bytes, free: [], lastUsed: 0 });
   }

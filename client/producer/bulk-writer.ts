@@ -108,7 +108,7 @@ export class BulkWriter implements AsyncDisposable {
     return new HighwaterError(error.code, error.message, {
       cause: error,
       outcome: this.#mayBeWritten ? 'maybe-written' : 'not-written',
-      facts: { ...error.facts, written: this.#written, failed: this.#failed },
+      details: { ...error.details, written: this.#written, failed: this.#failed },
     });
   }
 }

@@ -136,12 +136,12 @@ async function pollUntilReached(
 
 /** A failed query does not undo the write. Reporting `not-written` would invite a duplicate. */
 function toWriteError(error: HighwaterError): HighwaterError {
-  const { code, message, facts } = error;
+  const { code, message, details } = error;
   if (!isDenial(error)) return finalError(true, error);
   return new HighwaterError(code, `cannot check the durability of the records: ${message}`, {
     cause: error,
     outcome: 'maybe-written',
-    facts,
+    details,
   });
 }
 
@@ -298,6 +298,6 @@ function lossError(losses: readonly Loss[]): HighwaterError {
   const cause = losses[0]?.error;
   return new HighwaterError('LEADERSHIP_LOST', `${names.join(', ')}: ${cause?.message}`, {
     cause,
-    facts: { ...cause?.facts, lost: names.join(',') },
+    details: { ...cause?.details, lost: names.join(',') },
   });
 }

@@ -282,7 +282,7 @@ export class PartitionProducer {
   #clarifyError(response: HighwaterError): HighwaterError {
     const hasLeader = this.#topic.partitions[this.partition]?.leader !== undefined;
     if (hasLeader || response.code !== 'NOT_LEADER') return response;
-    return noLeaderError({ facts: response.facts, outcome: response.outcome });
+    return noLeaderError({ details: response.details, outcome: response.outcome });
   }
 
   #blockingError(errors: BlockedErrors): HighwaterError | undefined {

@@ -92,6 +92,6 @@ function producerIdError(error: HighwaterError): HighwaterError {
   return new HighwaterError(error.code, `could not get a producer ID: ${error.message}`, {
     cause: error,
     outcome: 'not-written',
-    facts: { ...error.facts, hint: 'set idempotent: false to send without a producer ID' },
+    details: { ...error.details, hint: 'set idempotent: false to send without a producer ID' },
   });
 }

@@ -38,12 +38,12 @@ export interface ProducerOptions {
    * for buffer reuse.
    * @defaultValue 64 MiB
    */
-  readonly bufferBytesMax?: number;
+  readonly maxBufferBytes?: number;
   /**
    * Size in bytes at which a batch stops accepting records.
    * @defaultValue 1 MiB
    */
-  readonly batchBytesTarget?: number;
+  readonly targetBatchBytes?: number;
   /**
    * Time limit from `send` to its outcome, including all retries.
    * @defaultValue 120000
@@ -59,7 +59,7 @@ export interface ProducerOptions {
    * how long to wait for a producer ID before reporting the delay to `onRetry`.
    * @defaultValue 2000
    */
-  readonly silenceMs?: number;
+  readonly probeAfterMs?: number;
   /**
    * How long `close` waits for pending sends.
    * @defaultValue 10000
@@ -110,11 +110,11 @@ const defaults: ProducerSettings = {
   acks: 'all',
   compression: 'none',
   idempotent: true,
-  bufferBytesMax: 64 * MiB,
-  batchBytesTarget: MiB,
+  maxBufferBytes: 64 * MiB,
+  targetBatchBytes: MiB,
   deliveryTimeoutMs: 120_000,
   requestTimeoutMs: 30_000,
-  silenceMs: 2_000,
+  probeAfterMs: 2_000,
   closeTimeoutMs: 10_000,
   transactionTimeoutMs: 60_000,
 };
@@ -164,8 +164,8 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
 }
 
 /** How often delivery deadlines and broker liveness are checked. */
-export function sweepIntervalMs({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
-  return Math.max(1, Math.min(maxSweepIntervalMs, deliveryTimeoutMs / 4, silenceMs / 4));
+export function sweepIntervalMs({ deliveryTimeoutMs, probeAfterMs }: ProducerSettings): number {
+  return Math.max(1, Math.min(maxSweepIntervalMs, deliveryTimeoutMs / 4, probeAfterMs / 4));
 }
 
 /**
@@ -173,7 +173,7 @@ export function sweepIntervalMs({ deliveryTimeoutMs, silenceMs }: ProducerSettin
  */
 export function producerIdDelayThresholdMs({
   deliveryTimeoutMs,
-  silenceMs,
+  probeAfterMs,
 }: ProducerSettings): number {
-  return Math.min(silenceMs, deliveryTimeoutMs / 2);
+  return Math.min(probeAfterMs, deliveryTimeoutMs / 2);
 }

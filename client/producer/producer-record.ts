@@ -245,6 +245,6 @@ export function tooLargeError(record: ProducerRecord, maxBytes: number): Highwat
   return new HighwaterError(
     'RECORD_TOO_LARGE',
     `a record of about ${estimateRecordBytes(record)} bytes does not fit in a batch: topic "${record.topic}" has max.message.bytes=${maxBytes}`,
-    { facts: { bytesMax: maxBytes } },
+    { details: { maxBytes } },
   );
 }

@@ -123,7 +123,7 @@ export class Receipt {
       'ACK_TIMEOUT',
       `timed out waiting for the record to reach acks ${acks}`,
       {
-        facts: { storedBy: found.storedBy.join(','), isrSize: found.isrSize },
+        details: { storedBy: found.storedBy.join(','), isrSize: found.isrSize },
       },
     );
   }

@@ -2,9 +2,9 @@
  * Appends records to per-partition batches, within the producer's memory limit.
  *
  * Invariants:
- * 1. Batches hold at most `bufferBytesMax` plus one batch. Further records wait in the backlog, in
+ * 1. Batches hold at most `maxBufferBytes` plus one batch. Further records wait in the backlog, in
  *    order.
- * 2. The backlog holds at most another `bufferBytesMax`, or a single record. Beyond that a send
+ * 2. The backlog holds at most another `maxBufferBytes`, or a single record. Beyond that a send
  *    fails with OVERLOADED, which never happens to a caller that awaits `send` or `ready`.
  * 3. The backlog is drained in time slices, so that full batches are sent and responses are handled
  *    while a large `sendBatch` is appended.
@@ -80,16 +80,16 @@ export class RecordAccumulator {
     topics: ProducerTopics,
     sender: Sender,
   ) {
-    const { batchBytesTarget, bufferBytesMax } = settings;
+    const { targetBatchBytes, maxBufferBytes } = settings;
     this.#context = context;
     this.#clock = context.runtime.clock;
     this.#settings = settings;
     this.#topics = topics;
     this.#sender = sender;
     this.pool = new BufferPool(
-      batchBytesTarget,
-      () => bufferBytesMax - this.#bytesHeld,
-      bufferBytesMax / 8,
+      targetBatchBytes,
+      () => maxBufferBytes - this.#bytesHeld,
+      maxBufferBytes / 8,
     );
     this.#slice = new TimeSlice(this.#clock, sliceLimits);
     this.#drainSoon = oncePerTick(this.#clock, () => {
@@ -100,11 +100,11 @@ export class RecordAccumulator {
 
   /** False while any record waits for memory, or many wait for metadata. */
   get hasCapacity(): boolean {
-    return this.#canAppendNow && this.#backlog.bytes < this.#settings.bufferBytesMax / 2;
+    return this.#canAppendNow && this.#backlog.bytes < this.#settings.maxBufferBytes / 2;
   }
 
   get #canAppendNow(): boolean {
-    return this.#bytesHeld < this.#settings.bufferBytesMax && this.#backlog.isEmpty;
+    return this.#bytesHeld < this.#settings.maxBufferBytes && this.#backlog.isEmpty;
   }
 
   get bytesHeld(): number {
@@ -132,14 +132,14 @@ export class RecordAccumulator {
 
   /** Copies a record into the backlog. Throws OVERLOADED if the backlog is full. */
   defer(send: SendCallbacks, record: ProducerRecord, reason: BacklogReason): void {
-    const maxBytes = this.#settings.bufferBytesMax;
+    const maxBytes = this.#settings.maxBufferBytes;
     const bytes = estimateRecordBytes(record);
     if (this.#backlog.bytes > 0 && this.#backlog.bytes + bytes > maxBytes) {
       // Reuse one error: creating one per record would keep an overloaded caller from catching up.
       this.#overloaded ??= new HighwaterError(
         'OVERLOADED',
-        `the producer's buffer is full (bufferBytesMax is ${maxBytes}); await send() or ready() before sending more`,
-        { facts: { bytesMax: maxBytes } },
+        `the producer's buffer is full (maxBufferBytes is ${maxBytes}); await send() or ready() before sending more`,
+        { details: { maxBytes } },
       );
       throw this.#overloaded;
     }
@@ -211,7 +211,7 @@ export class RecordAccumulator {
     const { send } = entry;
     const deadlineMs = send.deadlineMs ?? this.#deadlineMs();
     while (entry.next < send.records.length) {
-      if (this.#bytesHeld >= this.#settings.bufferBytesMax || this.#slice.isExhausted) return false;
+      if (this.#bytesHeld >= this.#settings.maxBufferBytes || this.#slice.isExhausted) return false;
       const record = send.records[entry.next] as ProducerRecord;
       if (send.atomic === undefined) this.#appendRun(entry, record, deadlineMs);
       else {
@@ -280,12 +280,12 @@ export class RecordAccumulator {
   ): AppendResult {
     const number = topic.choose(record, terms.acks);
     const open = topic.open[number];
-    const { batchBytesTarget, deliveryTimeoutMs } = this.#settings;
+    const { targetBatchBytes, deliveryTimeoutMs } = this.#settings;
     const isExclusive = isFarInFuture(record, wallMs);
     const canJoin =
       open !== undefined &&
       !isExclusive &&
-      open.byteLength < batchBytesTarget &&
+      open.byteLength < targetBatchBytes &&
       canShareBatch(open, terms, deliveryTimeoutMs);
     if (canJoin && open.tryAppend(record, wallMs)) return { open, index: open.recordCount - 1 };
     const partition = topic.partition(number);
@@ -308,7 +308,7 @@ export class RecordAccumulator {
     const number = open.partition.partition;
     if (topic.open[number] !== open) return 0;
     const before = open.byteLength;
-    const bytesEnd = Math.min(this.#settings.batchBytesTarget, before + this.#slice.remainingBytes);
+    const bytesEnd = Math.min(this.#settings.targetBatchBytes, before + this.#slice.remainingBytes);
     const end = Math.min(records.length, from + this.#slice.remainingItems);
     let next = from;
     try {

@@ -94,8 +94,8 @@ export class Sender {
   }
 
   /** During a leadership transfer the rejection names the next leader, so connect to it early. */
-  connectToSuccessor({ facts }: HighwaterError): void {
-    const broker = this.#context.metadata.view.brokers.get(Number(facts['successor']) as NodeId);
+  connectToSuccessor({ details }: HighwaterError): void {
+    const broker = this.#context.metadata.view.brokers.get(Number(details['successor']) as NodeId);
     if (broker !== undefined && this.#closeReason === undefined)
       this.#senderTo(addressOf(broker)).connect();
   }
@@ -204,13 +204,13 @@ export class Sender {
 
   #createSender(address: string): BrokerSender {
     const { runtime, channels, metadata } = this.#context;
-    const { requestTimeoutMs, silenceMs, compression } = this.#settings;
+    const { requestTimeoutMs, probeAfterMs, compression } = this.#settings;
     return new BrokerSender({
       address,
       clock: runtime.clock,
       channels,
       requestTimeoutMs,
-      silenceMs,
+      probeAfterMs,
       codec: () => findCodec(compressionId(compression)),
       isReady: () => this.#isCodecLoaded,
       areAllIdle: () => this.#areAllIdle(),

@@ -73,7 +73,7 @@ export class TopicPartitioner {
     throw new HighwaterError(
       'UNKNOWN_PARTITION',
       `topic "${record.topic}" has partitions 0 to ${count - 1}, not ${chosen}`,
-      { facts: { partition: chosen } },
+      { details: { partition: chosen } },
     );
   }
 

@@ -51,7 +51,7 @@ const abortTimeoutMs = 5_000;
 export class TransactionManager {
   readonly #context: ClientContext;
   readonly #options: TransactionManagerOptions;
-  readonly #instance: string;
+  readonly #instanceId: string;
   readonly #transactionalId: string;
   readonly #coordinator: CoordinatorClient;
   readonly #writer: WriterPipeline;
@@ -66,8 +66,9 @@ export class TransactionManager {
   constructor(context: ClientContext, options: TransactionManagerOptions) {
     this.#context = context;
     this.#options = options;
-    this.#instance = context.runtime.random.uuid();
-    this.#transactionalId = options.transactionalId ?? anonymousTransactionPrefix + this.#instance;
+    this.#instanceId = context.runtime.random.uuid();
+    this.#transactionalId =
+      options.transactionalId ?? anonymousTransactionPrefix + this.#instanceId;
     this.#coordinator = transactionCoordinatorClient(
       context,
       this.#transactionalId,
@@ -134,7 +135,7 @@ export class TransactionManager {
     const request = {
       transactionalId: this.#transactionalId,
       timeoutMs: transactionTimeoutMs,
-      instance: this.#instance,
+      instanceId: this.#instanceId,
       current: this.#ref,
     };
     try {
@@ -165,7 +166,7 @@ export class TransactionManager {
         `the transaction may or may not have committed: ${error.message}`,
         {
           cause: error,
-          facts: { transactionalId: ref.transactionalId, lastCode: error.code },
+          details: { transactionalId: ref.transactionalId, lastCode: error.code },
         },
       );
     }
@@ -259,7 +260,7 @@ function isConsequence(thrown: unknown): boolean {
 function asAborted(error: unknown): unknown {
   if (!(error instanceof HighwaterError) || !error.mayHaveBeenApplied) return error;
   return new HighwaterError(error.code, error.message, {
-    facts: error.facts,
+    details: error.details,
     cause: error,
     outcome: 'not-written',
   });

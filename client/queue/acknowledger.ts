@@ -236,7 +236,7 @@ function jobError(
     code,
     `the job at offset ${record.offset} of ${topic}/${partition} ${problem}`,
     {
-      facts: { topic, partition, offset: String(record.offset) },
+      details: { topic, partition, offset: String(record.offset) },
     },
   );
 }

@@ -245,10 +245,10 @@ function toQueueInfo({ name, config, members, partitions }: DescribeQueueRespons
     dead: total('dead'),
     oldestAgeMs:
       isComplete && agesMs.length > 0 ? agesMs.reduce((a, b) => Math.max(a, b)) : undefined,
-    workers: members.map(({ memberId, clientId, remoteHost, assigned }) => ({
+    workers: members.map(({ memberId, clientId, clientHost, assigned }) => ({
       member: memberId,
       clientId,
-      clientHost: remoteHost,
+      clientHost,
       assigned: partitionNames(assigned),
     })),
     partitions: partitions.map(toPartitionInfo),

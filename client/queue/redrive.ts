@@ -181,7 +181,7 @@ class Redrive {
         offset: offset(Number(letter.offset) + 1),
         leaderEpoch: leaderEpoch(letter.leaderEpoch),
       };
-      progress = { topicId, topic: '', partition, position, note: '' };
+      progress = { topicId, topic: '', partition, position, metadata: '' };
       bytes += estimateRecordBytes(letter);
       const job = this.#toJob(letter);
       if (job !== undefined) jobs.push(job);

@@ -35,7 +35,7 @@ interface FetchConnectionOptions {
 }
 
 /** A broker that stays silent this long gets a health probe. */
-const silenceMs = 5_000;
+const probeAfterMs = 5_000;
 
 export class FetchConnection implements CreditHolder {
   readonly nodeId: NodeId;
@@ -57,7 +57,7 @@ export class FetchConnection implements CreditHolder {
     this.address = options.address;
     const { nodeId, monitors, clock, channels } = options;
     this.#liveness =
-      monitors.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, silenceMs);
+      monitors.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, probeAfterMs);
     monitors.set(nodeId, this.#liveness);
     this.#liveness.recordSend(clock.now());
     this.#sendSoon = oncePerTick(clock, () => this.#send());
@@ -137,7 +137,7 @@ export class FetchConnection implements CreditHolder {
 interface FetchConnectionsOptions {
   readonly context: ClientContext;
   readonly level: ReadLevel;
-  readonly prefetchBytesMax: number;
+  readonly maxPrefetchBytes: number;
   readonly onMessage: (connection: FetchConnection, message: FetchResponse) => void;
   /** The partitions fetched through this connection must be restarted. */
   readonly onClose: (connection: FetchConnection, error: HighwaterError | undefined) => void;
@@ -182,7 +182,7 @@ export class FetchConnections {
     const streams = [...this.#open.values()];
     for (const { stream, bytes } of decideGrants(
       streams,
-      this.#options.prefetchBytesMax,
+      this.#options.maxPrefetchBytes,
       queuedBytes,
     ))
       stream.grant(bytes);

@@ -56,7 +56,7 @@ interface FetcherOptions {
   readonly rack: string | undefined;
   readonly level: ReadLevel;
   readonly isolation: Isolation;
-  readonly prefetchBytesMax: number;
+  readonly maxPrefetchBytes: number;
   /** Where to continue after OFFSET_OUT_OF_RANGE. Without it, that error is final. */
   readonly resetPosition?: (cursor: PartitionCursor) => Promise<ReadPosition>;
   /** For consumers: the buffer never ends, and a partition's error is queued after its records. */
@@ -108,11 +108,11 @@ export class Fetcher {
 
   constructor(options: FetcherOptions) {
     this.#options = options;
-    const { context, level, prefetchBytesMax } = options;
+    const { context, level, maxPrefetchBytes } = options;
     this.#connections = new FetchConnections({
       context,
       level,
-      prefetchBytesMax,
+      maxPrefetchBytes,
       onMessage: (from, message) => this.#onMessage(from, message),
       onClose: (from, error) => this.#onClose(from, error),
     });
@@ -289,7 +289,7 @@ export class Fetcher {
     const mayExistElsewhere = isOutOfRange && this.#isOnNearestFollower(state);
     this.#stopFetch(state);
     if (isOutOfRange && !mayExistElsewhere && resetPosition !== undefined) {
-      const logStartOffset = Number(toError(error).facts['logStartOffset'] ?? 0);
+      const logStartOffset = Number(toError(error).details['logStartOffset'] ?? 0);
       const reset = resetPosition(cursor).then((position) =>
         cursor.reset(position, logStartOffset),
       );

@@ -4,8 +4,8 @@
  */
 import {
   fetchService,
-  type OffsetAnswer,
   type OffsetQuery,
+  type OffsetResult,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
@@ -16,7 +16,7 @@ import { SharedBackoff } from './shared-backoff.ts';
 /** A request that collects queries until the end of the tick. */
 interface PendingRequest {
   readonly queries: OffsetQuery[];
-  readonly results: Promise<readonly OffsetAnswer[]>;
+  readonly results: Promise<readonly OffsetResult[]>;
   /** One abortable promise per signal, because adding an abort listener takes linear time. */
   readonly resultsBySignal: Map<AbortSignal, PendingRequest['results']>;
 }
@@ -46,7 +46,7 @@ export class ListOffsetsBatcher {
     address: string,
     query: OffsetQuery,
     { level, signal }: { readonly level: OffsetLevel; readonly signal?: AbortSignal },
-  ): Promise<OffsetAnswer> {
+  ): Promise<OffsetResult> {
     const pending = this.#requestFor(address, level);
     const index = pending.queries.push(query) - 1;
     const result = (await abortableResults(pending, signal))[index];

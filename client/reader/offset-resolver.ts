@@ -97,7 +97,7 @@ async function checkEpochExists(
   if (!epochExists()) await context.calls.catchUp({ signal, ...left });
   if (epochExists()) return;
   const text = `${topic.name}/${partition} has not reached leader epoch ${epoch}; the position belongs to an earlier topic with the same name`;
-  throw new HighwaterError('POSITION_LOST', text, { facts: { divergedAt: 0 } });
+  throw new HighwaterError('POSITION_LOST', text, { details: { divergedAt: 0 } });
 }
 
 /** Like `resolveStart`, but rejects an explicit offset that is outside the log. */
@@ -209,7 +209,7 @@ async function tryLeader(
 
 function noLeader({ name }: TopicView, partition: number): Failure {
   const message = `${name}/${partition} has no leader`;
-  return { code: 'LEADER_NOT_AVAILABLE', message, maybeWritten: false, facts: new Map() };
+  return { code: 'LEADER_NOT_AVAILABLE', message, maybeWritten: false, details: new Map() };
 }
 
 /** Converts a wire position, in which epoch 0 means unknown. */
@@ -307,7 +307,7 @@ async function resetOutOfRange(
     'OFFSET_OUT_OF_RANGE',
     `offset ${requested} is out of range: ${name} ends at ${end}`,
     {
-      facts: { offset: requested, end },
+      details: { offset: requested, end },
     },
   );
 }

@@ -144,13 +144,13 @@ export class PartitionCursor {
   }
 
   /** Removes what a POSITION_LOST error covers from the session. A later epoch is not affected. */
-  forgetLostPosition(session: Session, { facts }: HighwaterError): void {
+  forgetLostPosition(session: Session, { details }: HighwaterError): void {
     const { topic, partition } = this;
     // A start position that was lost never reached the cursor, so the error carries its epoch.
-    const epoch = this.#epoch ?? Number(facts['offsetEpoch'] ?? 0);
+    const epoch = this.#epoch ?? Number(details['offsetEpoch'] ?? 0);
     const known = session.positionOf(topic.topicId, partition);
     if (known !== undefined && known.leaderEpoch <= Math.max(epoch, this.#tokenEpoch ?? 0))
-      session.forget(topic.topicId, partition, Number(facts['divergedAt'] ?? 0));
+      session.forget(topic.topicId, partition, Number(details['divergedAt'] ?? 0));
   }
 
   /**
@@ -168,7 +168,7 @@ export class PartitionCursor {
           'POSITION_LOST',
           `The records of leader epoch ${current.epoch} were lost in a failover.`,
           {
-            facts: { divergedAt: current.from },
+            details: { divergedAt: current.from },
           },
         );
     }

@@ -21,19 +21,19 @@ export function isRetriable({ code }: ReadFailure): boolean {
   return isErrorCode(code) && errorTable[code].retriable;
 }
 
-/** Adds the partition to an error's message and facts. */
+/** Adds the partition to an error's message and details. */
 export function withPartition(
   error: HighwaterError,
   { topic, partition }: Pick<PartitionCursor, 'topic' | 'partition'>,
-  extraFacts: { readonly offsetEpoch?: number } = {},
+  extraDetails: { readonly offsetEpoch?: number } = {},
 ): HighwaterError {
-  const { divergedAt } = error.facts;
+  const { divergedAt } = error.details;
   // Operators often see only the message, and need this offset to reset a group.
   const where = divergedAt === undefined ? '' : ` The log diverged at offset ${divergedAt}.`;
   return new HighwaterError(error.code, `${topic.name}/${partition}: ${error.message}${where}`, {
     cause: error,
     outcome: error.outcome,
-    facts: { ...error.facts, topic: topic.name, partition, ...extraFacts },
+    details: { ...error.details, topic: topic.name, partition, ...extraDetails },
   });
 }
 

@@ -81,7 +81,7 @@ export class ReadRecord {
       throw new HighwaterError(
         'SCHEMA_MISMATCH',
         `invalid value at offset ${offset} of ${topic}/${partition}: expected JSON, not ${preview(this.text())}`,
-        { cause, facts: { topic, partition, offset: String(offset), part: 'value' } },
+        { cause, details: { topic, partition, offset: String(offset), part: 'value' } },
       );
     }
   }
@@ -210,7 +210,7 @@ export class ReadBatch implements Iterable<ReadRecord> {
     const opened = openBatch(this.#bytes, this.header);
     if (opened instanceof RecordCursor) return opened;
     throw new HighwaterError(opened.code, opened.reason, {
-      facts: { topic: this.topic, partition: this.partition, offset: this.header.baseOffset },
+      details: { topic: this.topic, partition: this.partition, offset: this.header.baseOffset },
     });
   }
 

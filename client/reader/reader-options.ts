@@ -124,7 +124,7 @@ export interface ReaderOptions<T extends string | Topic = string> {
    * How many bytes to fetch ahead, across all partitions.
    * @defaultValue 8 MiB
    */
-  readonly prefetchBytesMax?: number;
+  readonly maxPrefetchBytes?: number;
   /**
    * The session that this reader must not fall behind, and that it advances.
    * @defaultValue the client's session
@@ -145,7 +145,7 @@ const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
   rack: true,
   level: true,
   isolation: true,
-  prefetchBytesMax: true,
+  maxPrefetchBytes: true,
   session: true,
   signal: true,
   onInvalid: true,
@@ -157,7 +157,7 @@ interface ReaderSettings {
   readonly level: NonNullable<ReaderOptions['level']>;
   readonly isolation: Isolation;
   readonly onOutOfRange: NonNullable<ReaderOptions['onOutOfRange']>;
-  readonly prefetchBytesMax: number;
+  readonly maxPrefetchBytes: number;
 }
 
 const defaultPrefetchBytes = 8 * 1024 * 1024;
@@ -187,10 +187,10 @@ export function readerSettings(options: ReaderOptions<string | Topic>): ReaderSe
       outOfRangePolicies,
       'onOutOfRange',
     ),
-    prefetchBytesMax: validateCount(
-      options.prefetchBytesMax ?? defaultPrefetchBytes,
+    maxPrefetchBytes: validateCount(
+      options.maxPrefetchBytes ?? defaultPrefetchBytes,
       1,
-      'prefetchBytesMax',
+      'maxPrefetchBytes',
     ),
   };
 }

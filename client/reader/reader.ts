@@ -81,7 +81,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
     options: ReaderOptions<string | Topic>,
     onClosed: () => void,
   ) {
-    const { readFrom, level, isolation, onOutOfRange, prefetchBytesMax } = readerSettings(options);
+    const { readFrom, level, isolation, onOutOfRange, maxPrefetchBytes } = readerSettings(options);
     this.#context = context;
     this.#options = { ...options, topic: topicNameOf(options.topic) };
     this.#decoder = new RecordDecoder([options.topic], options.onInvalid);
@@ -96,7 +96,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
       rack: options.rack,
       level,
       isolation,
-      prefetchBytesMax,
+      maxPrefetchBytes,
       ...(onOutOfRange === 'fail'
         ? {}
         : { resetPosition: (cursor: PartitionCursor) => this.#resolveReset(cursor, onOutOfRange) }),
@@ -171,7 +171,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
       // exit.
       if (error.code === 'POSITION_LOST')
         this.#cursors
-          .find(({ partition }) => String(partition) === error.facts['partition'])
+          .find(({ partition }) => String(partition) === error.details['partition'])
           ?.forgetLostPosition(this.#session, error);
       this.#catchUp.fail(error);
       throw caught;

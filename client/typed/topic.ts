@@ -212,7 +212,7 @@ function encodePart({ name }: Topic, part: Part, codec: Codec, input: unknown): 
     throw new HighwaterError(
       'SCHEMA_MISMATCH',
       `invalid ${part} for topic "${name}": ${reasonOf(cause)}`,
-      { cause, facts: { topic: name, part } },
+      { cause, details: { topic: name, part } },
     );
   }
 }
@@ -250,7 +250,7 @@ function throwUndecodable(
   throw new HighwaterError(
     'SCHEMA_MISMATCH',
     `invalid ${part} at offset ${offset} of ${topic}/${partition}: ${reasonOf(cause)}`,
-    { cause, facts: { topic, partition, offset: String(offset), part } },
+    { cause, details: { topic, partition, offset: String(offset), part } },
   );
 }
 

@@ -124,8 +124,8 @@ function clusterHandlers({
     adminHandler(
       adminService.electLeader,
       (image, request) => decideElectLeader(image, elections, request),
-      ({ candidates, hindrance }) => ({
-        hindrance,
+      ({ candidates, blockedReason }) => ({
+        blockedReason,
         candidates: candidates.map((candidate) => ({
           ...candidate,
           verifiedEpoch: leaderEpoch(candidate.verifiedEpoch),
@@ -139,7 +139,7 @@ function clusterHandlers({
       emptyResponse,
     ),
     adminHandler(
-      adminService.finaliseFeatures,
+      adminService.finalizeFeatures,
       (image, request) => decideFeatureLevel(image, request.level, voterLevels()),
       (response) => response,
     ),
@@ -158,16 +158,16 @@ function emptyResponse(): Record<string, never> {
  */
 export function trackVoterFeatureLevels(
   endpoint: LinkEndpoint,
-  self: Pick<PeerIdentity, 'nodeId' | 'featureMax'>,
+  self: Pick<PeerIdentity, 'nodeId' | 'maxFeatureLevel'>,
   voters: () => readonly { readonly nodeId: NodeId }[],
 ): () => readonly NodeFeatureLevel[] {
-  const levels = new Map([[self.nodeId, self.featureMax]]);
+  const levels = new Map([[self.nodeId, self.maxFeatureLevel]]);
   endpoint.watch({
-    onUp: ({ nodeId, featureMax }) => levels.set(nodeId, featureMax),
+    onUp: ({ nodeId, maxFeatureLevel }) => levels.set(nodeId, maxFeatureLevel),
     onDown: () => undefined,
   });
   return () => {
     const nodes = new Set([self, ...voters()].map(({ nodeId }) => nodeId));
-    return [...nodes].map((nodeId) => ({ nodeId, featureMax: levels.get(nodeId) }));
+    return [...nodes].map((nodeId) => ({ nodeId, maxFeatureLevel: levels.get(nodeId) }));
   };
 }

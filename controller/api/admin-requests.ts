@@ -60,7 +60,7 @@ export function adminHandler<
     );
   const decideOnce = (image: MetadataImage, request: Request): Outcome<EncodedResponse> => {
     const before = findAppliedRequest(image, request.requestId);
-    if (before !== undefined) return decided({ bytes: before.answer, revision: before.revision });
+    if (before !== undefined) return decided({ bytes: before.response, revision: before.revision });
     const outcome = decide(image, request);
     if (outcome.kind === 'rejected') return outcome;
     const encoded = encode(outcome.response);
@@ -135,7 +135,7 @@ export class AdminRequests {
       throw new HighwaterError(
         'UNSUPPORTED_VERSION',
         `the active controller does not support the admin request ${path}`,
-        { facts: { path } },
+        { details: { path } },
       );
     const { requestId, weight, decide } = handler.decode(request);
     const committed = await this.#withBudget(weight, () =>

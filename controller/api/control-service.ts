@@ -8,9 +8,9 @@ import type { ReportDroppedRecordsRequest } from '../../proto/generated/highwate
 import {
   type AllocateProducerIdsRequest,
   type AlterPartitionsRequest,
+  type ElectionReportsRequest,
   type HeartbeatRequest,
   type HeartbeatResponse,
-  type PromiseAnswersRequest,
   type ReadEventsRequest,
   type ReadEventsResponse,
   type RegisterBrokerRequest,
@@ -69,11 +69,11 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.register, (request) => register(options, request)),
       brokerMethod(controlMethods.heartbeat, (request) => heartbeat(options, request)),
       brokerMethod(controlMethods.alterPartitions, (request) => alterPartitions(options, request)),
-      brokerMethod(controlMethods.promiseAnswers, (request) =>
+      brokerMethod(controlMethods.electionReports, (request) =>
         acceptElectionReports(options, request),
       ),
-      controlHandler(controlMethods.meet, () =>
-        Promise.resolve({ ...options.identity, featureMax: featureLevels.featureMax }),
+      controlHandler(controlMethods.discover, () =>
+        Promise.resolve({ ...options.identity, maxFeatureLevel: featureLevels.maxFeatureLevel }),
       ),
       brokerMethod(controlMethods.allocateProducerIds, (request) =>
         allocateProducerIds(options, request),
@@ -202,7 +202,7 @@ async function allocateProducerIds(
 
 function recordHangingTransaction(
   options: ControlServiceOptions,
-  { subject, isCommit, ...evidence }: ReportHangingTransactionRequest,
+  { subject, isCommit, ...details }: ReportHangingTransactionRequest,
 ) {
   const reason = isCommit
     ? 'its leader committed a hanging transaction whose marker had been lost'
@@ -211,20 +211,20 @@ function recordHangingTransaction(
     kind: 'transaction-resolved',
     subject: subject.slice(0, 2 * limits.maxTopicNameBytes),
     reason,
-    evidence,
+    details,
   });
 }
 
 /** The event gives only the topic's ID, because whoever may see the queue may read it. */
 function recordDroppedRecords(
   options: ControlServiceOptions,
-  { queue, ...evidence }: ReportDroppedRecordsRequest,
+  { queue, ...details }: ReportDroppedRecordsRequest,
 ) {
   return recordEvent(options, {
     kind: 'queue-records-dropped',
     subject: groupSubject(queue.slice(0, limits.maxClientIdBytes)),
-    reason: `records were deleted before the queue had finished them (up to ${evidence.count})`,
-    evidence,
+    reason: `records were deleted before the queue had finished them (up to ${details.count})`,
+    details,
   });
 }
 
@@ -240,10 +240,10 @@ async function recordEvent({ queue }: ControlServiceOptions, event: EventDraft) 
 
 function acceptElectionReports(
   { monitor }: ControlServiceOptions,
-  request: PromiseAnswersRequest,
+  request: ElectionReportsRequest,
 ): Promise<Record<string, never>> {
   monitor.recordContact(request.nodeId, request.brokerEpoch);
-  monitor.onElectionReports(request, request.answers);
+  monitor.onElectionReports(request, request.reports);
   return Promise.resolve({});
 }
 
@@ -269,7 +269,7 @@ async function readEvents(
   await admit(page.events.length);
   const recorded = page.events.map((event) => ({
     ...event,
-    evidence: new Map(Object.entries(event.evidence).map(([name, value]) => [name, String(value)])),
+    details: new Map(Object.entries(event.details).map(([name, value]) => [name, String(value)])),
   }));
   const { nextSequence, isCaughtUp: caughtUp, revision } = page;
   return { events: recorded, nextSequence, caughtUp, revision };

@@ -92,10 +92,10 @@ export class ReachabilityMonitor {
   #transferLeadership({ standby, gained }: BetterStandby): void {
     const { nodeId, quorum, journal, stateMachine, logger } = this.#options;
     const event = {
-      kind: 'controller-cut-off',
+      kind: 'controller-unreachable',
       subject: `controller ${nodeId}`,
       reason: `some brokers can reach controller ${standby} but not this controller; transferring quorum leadership`,
-      evidence: { brokers: gained.join(','), successor: standby },
+      details: { brokers: gained.join(','), successor: standby },
     } as const;
     journal.add([event], stateMachine.image.revision);
     quorum.transferTo(standby).catch((caught: unknown) => {

@@ -187,7 +187,7 @@ export class VoterChanges {
       return;
     const nodes = silent.map(({ nodeId }) => nodeId).join(', ');
     throw new HighwaterError('INVALID_VOTERS', `${failure}: no response from node ${nodes}`, {
-      facts: { silent: nodes },
+      details: { unresponsive: nodes },
     });
   }
 
@@ -216,7 +216,7 @@ export class VoterChanges {
       throw new HighwaterError(
         'INVALID_VOTERS',
         `node ${nodeId} is not registered as a broker; specify its peer address as host:port`,
-        { facts: { nodeId } },
+        { details: { nodeId } },
       );
     return { nodeId, host: broker.peerHost, port: broker.peerPort };
   }
@@ -238,7 +238,7 @@ export class VoterChanges {
     throw new HighwaterError(
       'INVALID_VOTERS',
       `node ${to.nodeId} is the active controller and cannot verify ${formatHostPort(to)} as its own address; add the address to its quorum setting, or transfer leadership to another voter first`,
-      { facts: { ...to } },
+      { details: { ...to } },
     );
   }
 
@@ -248,7 +248,7 @@ export class VoterChanges {
       const response = await callController(
         this.#options,
         { to, timeoutMs: responseTimeoutMs },
-        controlMethods.meet,
+        controlMethods.discover,
         request,
       );
       return response.storageId;
@@ -256,7 +256,7 @@ export class VoterChanges {
       throw new HighwaterError(
         'INVALID_VOTERS',
         `node ${to.nodeId} at ${formatHostPort(to)} did not respond as a controller of this cluster; check the address and that the node runs the controller role`,
-        { cause, facts: { ...to } },
+        { cause, details: { ...to } },
       );
     }
   }

@@ -27,8 +27,8 @@ export class EventJournal {
     const events = summarizeEvents(drafts);
     this.#journal.append(events, { wallMs: this.#clock.wall(), revision });
     this.wakeWaiters();
-    for (const { kind, subject, reason, evidence } of events) {
-      this.#logger.info(kind, `${subject}: ${reason}`, { subject, ...evidence, revision });
+    for (const { kind, subject, reason, details } of events) {
+      this.#logger.info(kind, `${subject}: ${reason}`, { subject, ...details, revision });
     }
   }
 
@@ -100,13 +100,13 @@ export function recordControllerElections({
         ? 'no active controller was known'
         : 'the previous active controller stopped responding';
     const reason = isTransfer ? 'the previous active controller transferred leadership' : lost;
-    const evidence = {
+    const details = {
       term,
       former: former ?? 'none',
       afterMs: clock.now() - (lostMs ?? clock.now()),
     };
     const subject = `controller ${nodeId}`;
-    const event = { kind: 'controller-elected', subject, reason, evidence } as const;
+    const event = { kind: 'controller-elected', subject, reason, details } as const;
     journal.add([event], revision(appliedIndex));
   });
 }

@@ -106,5 +106,5 @@ export class JournalFollower {
 
 function eventFromWire(event: RecordedEvent): JournalEvent {
   const kind = event.kind as EventKind;
-  return { ...event, kind, evidence: Object.fromEntries(event.evidence) };
+  return { ...event, kind, details: Object.fromEntries(event.details) };
 }

@@ -254,8 +254,8 @@ class Batch {
 
   sendRejections(): void {
     for (const { request, outcome } of this.#rejected) {
-      const { code, message, facts } = outcome;
-      request.reject(new HighwaterError(code, message, { facts, outcome: 'not-written' }));
+      const { code, message, details } = outcome;
+      request.reject(new HighwaterError(code, message, { details, outcome: 'not-written' }));
     }
   }
 

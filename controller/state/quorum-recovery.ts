@@ -142,6 +142,6 @@ function withRecoveryElection(state: PartitionState): PartitionState {
     successor: undefined,
     leaderEpoch: leaderEpoch(state.leaderEpoch + recoveryEpochJump),
     partitionEpoch: partitionEpoch(state.partitionEpoch + recoveryEpochJump),
-    roundPurpose: 'operator',
+    electionCause: 'operator',
   };
 }

@@ -31,7 +31,7 @@ groups:
         annotations:
           summary: "The node is rejecting writes. Add disk space, or lower the retention of a large topic."
       - alert: HighwaterNodeCannotReachTheControllerQuorum
-        expr: min(highwater_in_touch_with_controllers) < 1
+        expr: min(highwater_controller_quorum_reachable) < 1
         for: 1m
         labels:
           severity: critical
@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: "acks=semi-sync writes are being acknowledged by the leader alone, and may be lost if it crashes."
       - alert: HighwaterUnresponsiveController
-        expr: max(highwater_voters_silent) > 0
+        expr: max(highwater_voters_unresponsive) > 0
         for: 5m
         labels:
           severity: warning
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: "High event-loop delay is slowing heartbeats and acknowledgements."
       - alert: HighwaterCertificateExpiresWithinAWeek
-        expr: min(highwater_certificate_expires_seconds) - time() < 604800
+        expr: min(highwater_certificate_expiry_timestamp_seconds) - time() < 604800
         for: 10m
         labels:
           severity: warning
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs, and check that feature level 2 is finalized."
       - alert: HighwaterTransactionStalled
-        expr: max(highwater_transaction_oldest_seconds) > 300
+        expr: max(highwater_transaction_oldest_age_seconds) > 300
         for: 1m
         labels:
           severity: warning

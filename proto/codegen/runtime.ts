@@ -38,7 +38,7 @@ export function decodeMessage<Message>(
       `cannot decode ${name} from ${bytes.length} bytes: ${reason}`,
       {
         cause: caught,
-        facts: { message: name },
+        details: { message: name },
       },
     );
   }
@@ -104,7 +104,7 @@ export function applyBrand<In, Out>(make: (value: In) => Out, value: In, field: 
   } catch (error) {
     const reason = error instanceof InvariantViolation ? error.description : String(error);
     throw new HighwaterError('INVALID_REQUEST', `invalid field ${field}: ${reason}`, {
-      facts: { field },
+      details: { field },
     });
   }
 }
@@ -150,7 +150,7 @@ export function rejectEnumValue(name: string, id: number): never {
 
 function invalidField(field: string, expected: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', `invalid field ${field}: expected ${expected}`, {
-    facts: { field },
+    details: { field },
   });
 }
 

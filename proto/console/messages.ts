@@ -119,7 +119,7 @@ export interface EventRow {
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;
-  readonly evidence: Readonly<Record<string, string>>;
+  readonly details: Readonly<Record<string, string>>;
 }
 
 export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
@@ -231,7 +231,7 @@ export interface SettingView {
   readonly name: string;
   readonly value: string;
   readonly isDefault: boolean;
-  readonly meaning: string;
+  readonly description: string;
 }
 
 /** Response of /api/usage. */

@@ -60,8 +60,8 @@ export function encodeHello(hello: Hello): Buffer {
   writeUuid(bytes, identity.incarnationId, 40);
   bytes.writeBigUInt64BE(BigInt(identity.nodeId), 56);
   bytes.writeBigUInt64BE(BigInt(hello.recipient), 64);
-  bytes.writeUInt32BE(identity.featureMin, 72);
-  bytes.writeUInt32BE(identity.featureMax, 76);
+  bytes.writeUInt32BE(identity.minFeatureLevel, 72);
+  bytes.writeUInt32BE(identity.maxFeatureLevel, 76);
   bytes.writeUInt32BE(hello.streamCreditBytes, 80);
   return bytes;
 }
@@ -82,18 +82,18 @@ export function readHello(bytes: Buffer): HelloResult {
 function decodeBody(bytes: Buffer, used: number): HelloResult {
   const sender = bytes.readBigUInt64BE(56);
   const recipient = bytes.readBigUInt64BE(64);
-  const featureMin = bytes.readUInt32BE(72);
-  const featureMax = bytes.readUInt32BE(76);
+  const minFeatureLevel = bytes.readUInt32BE(72);
+  const maxFeatureLevel = bytes.readUInt32BE(76);
   const streamCreditBytes = bytes.readUInt32BE(80);
   if (!isNodeId(sender) || !isNodeId(recipient)) return { kind: 'malformed' };
-  if (featureMin > featureMax || streamCreditBytes === 0) return { kind: 'malformed' };
+  if (minFeatureLevel > maxFeatureLevel || streamCreditBytes === 0) return { kind: 'malformed' };
   const identity: PeerIdentity = {
     clusterId: clusterId(readUuid(bytes, 8)),
     nodeId: nodeId(Number(sender)),
     storageId: storageId(readUuid(bytes, 24)),
     incarnationId: incarnationId(readUuid(bytes, 40)),
-    featureMin,
-    featureMax,
+    minFeatureLevel,
+    maxFeatureLevel,
   };
   const hello = { identity, recipient: nodeId(Number(recipient)), streamCreditBytes };
   return { kind: 'hello', hello, used };
@@ -115,7 +115,10 @@ export function findMismatch(
   }
   if (hello.recipient !== local.nodeId) return 'node ID mismatch';
   if (expected !== undefined && identity.nodeId !== expected) return 'node ID mismatch';
-  if (identity.featureMin > local.featureMax || identity.featureMax < local.featureMin) {
+  if (
+    identity.minFeatureLevel > local.maxFeatureLevel ||
+    identity.maxFeatureLevel < local.minFeatureLevel
+  ) {
     return 'no common feature level';
   }
   return undefined;

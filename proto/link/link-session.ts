@@ -279,7 +279,7 @@ function describeMismatch(
   if (mismatch === 'cluster ID mismatch')
     return `${node} belongs to cluster ${peer.clusterId}, but this node's data directory belongs to ${local.clusterId}`;
   if (mismatch === 'no common feature level')
-    return `${node} supports ${peer.featureMin}..${peer.featureMax}, but this node supports ${local.featureMin}..${local.featureMax}`;
+    return `${node} supports ${peer.minFeatureLevel}..${peer.maxFeatureLevel}, but this node supports ${local.minFeatureLevel}..${local.maxFeatureLevel}`;
   return dialled === undefined || dialled.nodeId === peer.nodeId
     ? `${node} expected node ${recipient} at this address, but this is node ${local.nodeId}`
     : `expected node ${dialled.nodeId} at that address, but found ${node}`;

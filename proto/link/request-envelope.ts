@@ -71,14 +71,14 @@ export function checkSendable(
   return new HighwaterError('OVERLOADED', 'the send buffer of the peer link is full', { outcome });
 }
 
-/** Truncates the message and facts, which may echo client input, so that they fit in a frame. */
+/** Truncates the message and details, which may echo client input, so that they fit in a frame. */
 export function encodeError(error: HighwaterError): Buffer {
   const { code, outcome } = error;
   const message = error.message.slice(0, maxTextLength);
-  const facts = Object.fromEntries(
-    Object.entries(error.facts).map(([key, fact]) => [key, fact.slice(0, maxTextLength)]),
+  const details = Object.fromEntries(
+    Object.entries(error.details).map(([key, detail]) => [key, detail.slice(0, maxTextLength)]),
   );
-  return Buffer.from(JSON.stringify({ code, message, facts, outcome }));
+  return Buffer.from(JSON.stringify({ code, message, details, outcome }));
 }
 
 /** Decodes a remote error. An unknown error code becomes INTERNAL. */
@@ -87,11 +87,11 @@ export function decodeError(bytes: Buffer): HighwaterError {
   const { code, message, outcome } = fields;
   const text = typeof message === 'string' ? message : '';
   if (typeof code !== 'string' || !isErrorCode(code)) {
-    const facts = isScalar(code) ? { code: String(code) } : {};
-    return new HighwaterError('INTERNAL', text, { facts });
+    const details = isScalar(code) ? { code: String(code) } : {};
+    return new HighwaterError('INTERNAL', text, { details });
   }
   const known = isOutcome(outcome) ? { outcome } : {};
-  return new HighwaterError(code, text, { facts: readFacts(fields['facts']), ...known });
+  return new HighwaterError(code, text, { details: readDetails(fields['details']), ...known });
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {
@@ -108,11 +108,11 @@ function isOutcome(value: unknown): value is ErrorOutcome {
   return value === 'not-written' || value === 'maybe-written';
 }
 
-/** Keeps only scalar facts, because `String()` can throw on an untrusted object. */
-function readFacts(value: unknown): Record<string, string> {
+/** Keeps only scalar details, because `String()` can throw on an untrusted object. */
+function readDetails(value: unknown): Record<string, string> {
   if (typeof value !== 'object' || value === null) return {};
-  const facts = Object.entries(value).filter(([, fact]) => isScalar(fact));
-  return Object.fromEntries(facts.map(([key, fact]) => [key, String(fact)]));
+  const details = Object.entries(value).filter(([, detail]) => isScalar(detail));
+  return Object.fromEntries(details.map(([key, detail]) => [key, String(detail)]));
 }
 
 function isScalar(value: unknown): value is string | number | boolean {

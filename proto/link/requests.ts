@@ -307,5 +307,5 @@ class Requests implements LinkRequests, LinkStreamHandlers {
 function connectionLost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
   const message = `the peer link stream was closed (reason: ${reason})`;
   const outcome = mayArrive ? {} : ({ outcome: 'not-written' } as const);
-  return new HighwaterError('CONNECTION_LOST', message, { facts: { reason }, ...outcome });
+  return new HighwaterError('CONNECTION_LOST', message, { details: { reason }, ...outcome });
 }

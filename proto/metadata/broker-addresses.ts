@@ -23,10 +23,10 @@ export function allViaListener(
   return brokers.flatMap((broker) => viaListener(broker, listener) ?? []);
 }
 
-/** The facts of an error that redirects to a broker: `address`, and `address.NAME` for each named listener. */
-export function addressFacts(broker: BrokerImage): Record<string, string> {
-  const facts: Record<string, string> = { address: formatHostPort(broker) };
+/** The details of an error that redirects to a broker: `address`, and `address.NAME` for each named listener. */
+export function addressDetails(broker: BrokerImage): Record<string, string> {
+  const details: Record<string, string> = { address: formatHostPort(broker) };
   for (const listener of broker.listeners)
-    facts[`address.${listener.name}`] = formatHostPort(listener);
-  return facts;
+    details[`address.${listener.name}`] = formatHostPort(listener);
+  return details;
 }

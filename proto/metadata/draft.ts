@@ -177,7 +177,7 @@ function compact(state: PartitionState): PartitionState {
     unconfirmed: internNodeList(state.unconfirmed),
     uncleanEpoch: state.uncleanEpoch,
     successor: state.successor,
-    roundPurpose: state.roundPurpose,
+    electionCause: state.electionCause,
     formerReplicas: internNodeList(state.formerReplicas),
   };
 }

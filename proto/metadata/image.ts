@@ -118,7 +118,7 @@ interface RequestMemory {
 }
 
 export interface RememberedRequest {
-  readonly answer: RequestDone['answer'];
+  readonly response: RequestDone['response'];
   readonly revision: Revision;
 }
 

@@ -26,14 +26,14 @@ export function validatePartitionState(
 
 /** Returns a description of why the transition is invalid, if it is. */
 export function validateTransition(
-  kind: 'partitionChanged' | 'roundOpened' | 'partitionElected',
+  kind: 'partitionChanged' | 'electionStarted' | 'partitionElected',
   before: PartitionState,
   after: PartitionState,
 ): string | undefined {
   if (after.partitionEpoch !== before.partitionEpoch + 1) {
     return `partition epoch ${after.partitionEpoch} does not follow ${before.partitionEpoch}`;
   }
-  if (kind === 'roundOpened') {
+  if (kind === 'electionStarted') {
     if (after.leaderEpoch !== before.leaderEpoch + 1) {
       return `the election's leader epoch ${after.leaderEpoch} does not follow epoch ${before.leaderEpoch}`;
     }
@@ -106,10 +106,10 @@ function validateIsr(
 }
 
 function validateLeader(state: PartitionState): string | undefined {
-  const { leader, successor, roundPurpose } = state;
+  const { leader, successor, electionCause } = state;
   if (leader !== undefined && !state.isr.includes(leader))
     return `leader ${leader} is not in the ISR`;
-  if ((leader === undefined) !== (roundPurpose !== 'unspecified')) {
+  if ((leader === undefined) !== (electionCause !== 'unspecified')) {
     return 'an election purpose must be set if and only if the partition has no leader';
   }
   if (successor !== undefined && !state.replicas.includes(successor)) {

@@ -8,9 +8,9 @@ import { totalLength } from '../model/buffer-retention.ts';
 import { HighwaterError } from '../model/errors.ts';
 
 export type {
+  ElectionCause,
   MetadataRecord,
   PartitionState,
-  RoundPurpose,
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
 

@@ -95,9 +95,9 @@ export function replaySnapshot(
  * and an outdated broker would retry its registration forever.
  */
 export function incompatibilityReason({ image, rejected }: ReplayResult): string | undefined {
-  const { featureMax } = featureLevels;
-  if (image.featureLevel > featureMax)
-    return `the cluster is at feature level ${image.featureLevel}, but this version supports only up to level ${featureMax}; upgrade this node`;
+  const { maxFeatureLevel } = featureLevels;
+  if (image.featureLevel > maxFeatureLevel)
+    return `the cluster is at feature level ${image.featureLevel}, but this version supports only up to level ${maxFeatureLevel}; upgrade this node`;
   if (rejected?.isUnreadable !== true) return undefined;
   return `the metadata has a record that this version cannot read: ${rejected.reason}`;
 }
@@ -171,12 +171,12 @@ function replayBody(
     case 'topicConfigChanged':
     case 'partitionsAdded':
     case 'partitionChanged':
-    case 'roundOpened':
+    case 'electionStarted':
     case 'partitionElected':
       return updateTopic(draft, body);
     case 'clusterFormed':
       return initializeCluster(draft, body.value);
-    case 'featureLevelFinalised':
+    case 'featureLevelFinalized':
       return setFeatureLevel(draft, body.value.level);
     case 'votersChanged':
       return setVoters(draft, body.value.voters);
@@ -289,7 +289,7 @@ type TopicUpdate = Extract<
       | 'topicConfigChanged'
       | 'partitionsAdded'
       | 'partitionChanged'
-      | 'roundOpened'
+      | 'electionStarted'
       | 'partitionElected';
   }
 >;
@@ -309,7 +309,7 @@ function updateTopic(draft: ImageDraft, body: TopicUpdate): string | undefined {
     case 'partitionsAdded':
       return addPartitions(draft, topic, body.value.partitions);
     case 'partitionChanged':
-    case 'roundOpened':
+    case 'electionStarted':
     case 'partitionElected':
       return updatePartition(draft, topic, body);
   }
@@ -361,7 +361,7 @@ function addPartitions(
 function updatePartition(
   draft: ImageDraft,
   topic: TopicImage,
-  body: Extract<TopicUpdate, { kind: 'partitionChanged' | 'roundOpened' | 'partitionElected' }>,
+  body: Extract<TopicUpdate, { kind: 'partitionChanged' | 'electionStarted' | 'partitionElected' }>,
 ): string | undefined {
   const { state } = body.value;
   if (state === undefined) return 'the record has no partition state';
@@ -390,7 +390,7 @@ function initializeCluster(
 
 function setFeatureLevel(draft: ImageDraft, level: number): string | undefined {
   if (level < draft.featureLevel)
-    return `feature level ${level} is below the finalised level ${draft.featureLevel}`;
+    return `feature level ${level} is below the finalized level ${draft.featureLevel}`;
   draft.featureLevel = level;
   return undefined;
 }
@@ -416,15 +416,15 @@ function allocateProducerIds(
 }
 
 function rememberRequest(draft: ImageDraft, value: RequestDone): string | undefined {
-  const { requestId, answer } = value;
+  const { requestId, response } = value;
   const { owner, requests } = draft;
   if (requestId === '' || requestId.length > limits.maxClientIdBytes)
     return `a request ID must have 1 to ${limits.maxClientIdBytes} characters`;
-  if (answer.length > limits.maxRememberedResponseBytes)
-    return `the stored response has ${answer.length} bytes; the limit is ${limits.maxRememberedResponseBytes}`;
+  if (response.length > limits.maxRememberedResponseBytes)
+    return `the stored response has ${response.length} bytes; the limit is ${limits.maxRememberedResponseBytes}`;
   if (requests.byId.has(requestId)) return `request ${requestId} was already applied`;
   const revision = value.revision === 0 ? draft.revision : value.revision;
-  let byId = requests.byId.set(requestId, { answer: copyUnpooled(answer), revision }, owner);
+  let byId = requests.byId.set(requestId, { response: copyUnpooled(response), revision }, owner);
   let order = requests.order.set(requests.next, requestId, owner);
   let { first } = requests;
   for (; order.size > limits.maxRememberedRequests; first++) {

@@ -15,7 +15,7 @@ export interface ErrorSpec {
   /** Whether the same request may succeed later, possibly on another broker. */
   readonly retriable: boolean;
   readonly outcome: ErrorOutcome;
-  readonly meaning: string;
+  readonly description: string;
 }
 
 export type GrpcStatusName =
@@ -36,18 +36,18 @@ export type GrpcStatusName =
   | 'UNAUTHENTICATED';
 
 /** Not applied, and a retry will not help. */
-function permanent(status: GrpcStatusName, meaning: string): ErrorSpec {
-  return { status, retriable: false, outcome: 'not-written', meaning };
+function permanent(status: GrpcStatusName, description: string): ErrorSpec {
+  return { status, retriable: false, outcome: 'not-written', description };
 }
 
 /** Not applied, but a retry may succeed. */
-function transient(status: GrpcStatusName, meaning: string): ErrorSpec {
-  return { status, retriable: true, outcome: 'not-written', meaning };
+function transient(status: GrpcStatusName, description: string): ErrorSpec {
+  return { status, retriable: true, outcome: 'not-written', description };
 }
 
 /** Possibly applied, and a retry may succeed. */
-function indeterminate(status: GrpcStatusName, meaning: string): ErrorSpec {
-  return { status, retriable: true, outcome: 'maybe-written', meaning };
+function indeterminate(status: GrpcStatusName, description: string): ErrorSpec {
+  return { status, retriable: true, outcome: 'maybe-written', description };
 }
 
 export const errorTable = {
@@ -129,7 +129,7 @@ export const errorTable = {
     status: 'ABORTED',
     retriable: false,
     outcome: 'maybe-written',
-    meaning: 'The batch is already stored, but its base offset is no longer known.',
+    description: 'The batch is already stored, but its base offset is no longer known.',
   },
   PRODUCER_FENCED: permanent('FAILED_PRECONDITION', 'A newer epoch of this producer exists.'),
   UNKNOWN_PRODUCER: permanent(
@@ -384,10 +384,10 @@ export type ErrorCode = keyof typeof errorTable;
 /**
  * Structured details such as IDs, epochs and ranges. Sent as strings in gRPC ErrorInfo metadata.
  */
-export type ErrorFacts = Readonly<Record<string, string | number | bigint | boolean>>;
+export type ErrorDetails = Readonly<Record<string, string | number | bigint | boolean>>;
 
 export interface HighwaterErrorOptions {
-  readonly facts?: ErrorFacts;
+  readonly details?: ErrorDetails;
   readonly cause?: unknown;
   /** Overrides the code's default outcome, e.g. for a timeout before anything was sent. */
   readonly outcome?: ErrorOutcome;
@@ -398,15 +398,15 @@ export class HighwaterError extends Error {
   override readonly name = 'HighwaterError';
   readonly code: ErrorCode;
   /** Structured details, such as the topic, partition or epoch involved. */
-  readonly facts: Readonly<Record<string, string>>;
+  readonly details: Readonly<Record<string, string>>;
   readonly outcome: ErrorOutcome;
 
   constructor(code: ErrorCode, message: string, options: HighwaterErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.outcome = options.outcome ?? errorTable[code].outcome;
-    this.facts = Object.fromEntries(
-      Object.entries(options.facts ?? {}).map(([key, value]) => [key, String(value)]),
+    this.details = Object.fromEntries(
+      Object.entries(options.details ?? {}).map(([key, value]) => [key, String(value)]),
     );
   }
 
@@ -446,6 +446,6 @@ export function isUnknownTopicOrPartition({ code }: { readonly code: string }): 
 /**
  * Copies an error with the outcome `maybe-written`, for when an earlier step may have been applied.
  */
-export function asMaybeWritten({ code, message, facts, cause }: HighwaterError): HighwaterError {
-  return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
+export function asMaybeWritten({ code, message, details, cause }: HighwaterError): HighwaterError {
+  return new HighwaterError(code, message, { details, cause, outcome: 'maybe-written' });
 }

@@ -1,7 +1,7 @@
 /** Failures, the form that errors take inside a response, and the conversions between the two. */
 import {
   type ErrorCode,
-  type ErrorFacts,
+  type ErrorDetails,
   type ErrorOutcome,
   errorTable,
   HighwaterError,
@@ -17,25 +17,27 @@ export interface Failure {
   readonly message: string;
   readonly maybeWritten: boolean;
   readonly retriable: boolean;
-  readonly facts: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
 }
 
 /** Creates a failure. The message and outcome default to those in the error table. */
 export function createFailure(
   code: ErrorCode,
-  details: {
+  options: {
     readonly message?: string;
-    readonly facts?: ErrorFacts;
+    readonly details?: ErrorDetails;
     readonly outcome?: ErrorOutcome;
   } = {},
 ): Failure {
   const spec = errorTable[code];
   return {
     code,
-    message: details.message ?? spec.meaning,
-    maybeWritten: (details.outcome ?? spec.outcome) === 'maybe-written',
+    message: options.message ?? spec.description,
+    maybeWritten: (options.outcome ?? spec.outcome) === 'maybe-written',
     retriable: spec.retriable,
-    facts: new Map(Object.entries(details.facts ?? {}).map(([key, value]) => [key, String(value)])),
+    details: new Map(
+      Object.entries(options.details ?? {}).map(([key, value]) => [key, String(value)]),
+    ),
   };
 }
 
@@ -47,12 +49,12 @@ export function errorToFailure(caught: unknown): Failure {
 /** A failure from a response, whose code this build may not know. */
 type ReceivedFailure = Omit<Failure, 'code' | 'retriable'> & { readonly code: string };
 
-/** Converts a failure and keeps its outcome. An unknown code becomes INTERNAL, with `facts.code` set. */
+/** Converts a failure and keeps its outcome. An unknown code becomes INTERNAL, with `details.code` set. */
 export function failureToError(failure: ReceivedFailure): HighwaterError {
   const { code, message } = failure;
   const outcome = failure.maybeWritten ? 'maybe-written' : 'not-written';
-  const facts = Object.fromEntries(failure.facts);
+  const details = Object.fromEntries(failure.details);
   return isErrorCode(code)
-    ? new HighwaterError(code, message, { facts, outcome })
-    : new HighwaterError('INTERNAL', message, { facts: { ...facts, code }, outcome });
+    ? new HighwaterError(code, message, { details, outcome })
+    : new HighwaterError('INTERNAL', message, { details: { ...details, code }, outcome });
 }

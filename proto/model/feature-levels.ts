@@ -6,6 +6,6 @@
  * version. Afterwards, a node that does not support the level refuses to run.
  *
  * To add a record, format or request field that a released version would misread, raise
- * `featureMax`, and use the addition only once the metadata's `featureLevel` has reached it.
+ * `maxFeatureLevel`, and use the addition only once the metadata's `featureLevel` has reached it.
  */
-export const featureLevels = { featureMin: 1, featureMax: 1 } as const;
+export const featureLevels = { minFeatureLevel: 1, maxFeatureLevel: 1 } as const;

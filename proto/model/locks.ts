@@ -50,6 +50,6 @@ export function lockLost(
   reason = 'it expired, was released or was never granted',
 ): HighwaterError {
   return new HighwaterError('LOCK_LOST', `token ${token} does not hold lock "${name}": ${reason}`, {
-    facts: { lock: name, token },
+    details: { lock: name, token },
   });
 }

@@ -326,12 +326,12 @@ const definitions = {
     'sub',
     'The claim of an OIDC token that names the principal. Users must not be able to choose its value.',
   ),
-  dashboard: define(
+  console: define(
     oneOf('auto', 'on', 'off'),
     'auto',
     'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only with both authentication and insecure-listen.',
   ),
-  'dashboard-read-only': define(
+  'console-read-only': define(
     { kind: 'boolean' },
     'false',
     'Reject all changes made through the web console, whatever the roles of the user.',
@@ -454,8 +454,8 @@ function toConfig(text: (name: SettingName) => string) {
     ),
     saslSessionMs: number('sasl-session-ms'),
     oidc: parseOidc(text),
-    dashboard: text('dashboard') as 'auto' | 'on' | 'off',
-    dashboardReadOnly: text('dashboard-read-only') === 'true',
+    console: text('console') as 'auto' | 'on' | 'off',
+    consoleReadOnly: text('console-read-only') === 'true',
     insecureListen: text('insecure-listen') === 'true',
     described: describeSettings(text),
   };
@@ -470,7 +470,7 @@ function describeSettings(text: (name: SettingName) => string): readonly Setting
       name,
       value: isHidden ? '(hidden)' : value,
       isDefault: value === defaultValue,
-      meaning: description,
+      description,
     };
   });
 }

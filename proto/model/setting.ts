@@ -60,7 +60,7 @@ export interface SettingDescription {
   readonly name: string;
   readonly value: string;
   readonly isDefault: boolean;
-  readonly meaning: string;
+  readonly description: string;
 }
 
 /** A rejected setting, with a description of the values that would be valid. */

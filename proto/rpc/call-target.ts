@@ -27,7 +27,7 @@ export function checkCallTarget(headers: RpcHeaders, clusterId: string, node: No
 
 /** Whether the connection leads to the wrong node, and must be closed before retrying. */
 export function isMisdirected(error: HighwaterError): boolean {
-  return error.facts['misdirected'] !== undefined;
+  return error.details['misdirected'] !== undefined;
 }
 
 /**
@@ -35,7 +35,7 @@ export function isMisdirected(error: HighwaterError): boolean {
  */
 function misdirectedError(owner: string): HighwaterError {
   return new HighwaterError('CONNECTION_LOST', `the broker address now belongs to ${owner}`, {
-    facts: { misdirected: 'true' },
+    details: { misdirected: 'true' },
     outcome: 'not-written',
   });
 }

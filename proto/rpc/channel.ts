@@ -249,7 +249,7 @@ function encodeRequest<Request, Response>(
 function markNotWrittenIf(isUnsent: boolean, error: HighwaterError): HighwaterError {
   if (!isUnsent || error.outcome === 'not-written') return error;
   return new HighwaterError(error.code, error.message, {
-    facts: error.facts,
+    details: error.details,
     cause: error.cause,
     outcome: 'not-written',
   });

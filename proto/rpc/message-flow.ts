@@ -260,7 +260,7 @@ export function checkMessageSize(parts: RpcBytes, outcome: ErrorOutcome = 'not-w
       'MESSAGE_TOO_LARGE',
       `cannot send a message of ${bytes} bytes; the limit is ${limits.maxRpcMessageBytes}`,
       {
-        facts: { bytes, bytesMax: limits.maxRpcMessageBytes },
+        details: { bytes, maxBytes: limits.maxRpcMessageBytes },
         outcome,
       },
     );

@@ -1,6 +1,6 @@
 /**
  * Converts between HighwaterError and gRPC statuses. The status details carry the error's code,
- * facts and outcome, so these survive the round trip. Any other exception reaches the client only
+ * details and outcome, so these survive the round trip. Any other exception reaches the client only
  * as INTERNAL, without its message (rule F26).
  *
  * A status without Highwater details comes from a proxy, another server or grpc-js itself, and is
@@ -27,7 +27,7 @@ export interface RpcStatus {
 export const okStatus: RpcStatus = { code: 0, message: '' };
 
 const domain = 'highwater';
-/** Reserved ErrorInfo metadata keys. No fact may use these names. */
+/** Reserved ErrorInfo metadata keys. No detail may use these names. */
 const outcomeKey = 'outcome';
 const retriableKey = 'retriable';
 /**
@@ -73,7 +73,7 @@ export function errorToStatus(thrown: unknown): RpcStatus {
   const code = statusNumbers[errorTable[error.code].status];
   const message = truncate(error.message);
   const metadata = new Map(
-    Object.entries(error.facts).map(([key, value]) => [key, truncate(value)]),
+    Object.entries(error.details).map(([key, value]) => [key, truncate(value)]),
   );
   metadata.set(outcomeKey, error.outcome);
   metadata.set(retriableKey, String(error.retriable));
@@ -92,23 +92,23 @@ export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterErr
   const info = status.details === undefined ? undefined : decodeErrorDetails(status.details);
   const code = foreignCodes.get(status.code) ?? 'INTERNAL';
   if (info !== undefined && info.domain === domain) {
-    const facts = Object.fromEntries(
+    const details = Object.fromEntries(
       [...info.metadata].filter(([key]) => key !== outcomeKey && key !== retriableKey),
     );
     const outcome = readOutcome(info.metadata.get(outcomeKey));
     if (isErrorCode(info.reason))
       return new HighwaterError(info.reason, status.message, {
-        facts,
+        details,
         ...(outcome === undefined ? {} : { outcome }),
       });
     // The code is from a newer version. Use the closest known code, and keep the sender's outcome.
     return new HighwaterError(code, status.message, {
-      facts: { ...facts, code: info.reason },
+      details: { ...details, code: info.reason },
       outcome: outcome ?? foreignOutcome(code, wasSent),
     });
   }
   return new HighwaterError(code, status.message, {
-    facts: { grpcStatus: status.code },
+    details: { grpcStatus: status.code },
     outcome: foreignOutcome(code, wasSent),
   });
 }

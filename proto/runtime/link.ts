@@ -15,8 +15,8 @@ export interface PeerIdentity {
   readonly storageId: StorageId;
   readonly incarnationId: IncarnationId;
   /** The inclusive range of feature levels that the peer supports. */
-  readonly featureMin: number;
-  readonly featureMax: number;
+  readonly minFeatureLevel: number;
+  readonly maxFeatureLevel: number;
 }
 
 export interface PeerAddress {

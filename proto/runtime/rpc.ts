@@ -5,7 +5,7 @@ import type { SocketProtocol } from './socket.ts';
  * Remote calls between clients and brokers. Production uses gRPC (proto/rpc); tests also use a
  * simulated network with the same codecs. Users of these interfaces cannot tell the two apart.
  *
- * When a handler throws a `HighwaterError`, the client receives one with the same code and facts.
+ * When a handler throws a `HighwaterError`, the client receives one with the same code and details.
  */
 
 export interface RpcCodec<Message> {

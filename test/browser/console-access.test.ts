@@ -75,7 +75,7 @@ describe.skipIf(browserPath === undefined)('web console access page', () => {
   it('adds and removes ACLs, users and quotas', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using browser = await launch();
-    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}/#/access`, {
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}/#/access`, {
       width: 1440,
       height: 1000,
     });
@@ -95,10 +95,10 @@ describe.skipIf(browserPath === undefined)('read-only web console', () => {
   it('disables its buttons and rejects changes', async () => {
     await using cluster = await startCluster({
       nodes: 1,
-      settings: { 'dashboard-read-only': 'true' },
+      settings: { 'console-read-only': 'true' },
     });
     await using browser = await launch();
-    const url = `http://${cluster.dashboards[0]}`;
+    const url = `http://${cluster.httpAddresses[0]}`;
     const { page } = await openPage(browser, `${url}/#/topics`, { width: 1440, height: 1000 });
     await page.getByRole('button', { name: 'Create topic', disabled: true }).waitFor();
     const response = await fetch(`${url}/api/actions/create-topic`, {
@@ -106,7 +106,7 @@ describe.skipIf(browserPath === undefined)('read-only web console', () => {
       headers: { 'x-highwater-control': '1' },
       body: 'topic=a&partitions=1',
     });
-    expect(await response.text()).toMatch(/PERMISSION_DENIED.*dashboard-read-only/);
+    expect(await response.text()).toMatch(/PERMISSION_DENIED.*console-read-only/);
   });
 });
 
@@ -114,7 +114,7 @@ describe.skipIf(browserPath === undefined)('web console Host check', () => {
   it('shows the reason for a rejected feed request instead of "unreachable"', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const browser = await launch();
-    const port = cluster.dashboards[0]?.split(':').at(-1) ?? '';
+    const port = cluster.httpAddresses[0]?.split(':').at(-1) ?? '';
     // Resolves to loopback, but is not an allowed Host header.
     const url = `http://other.localhost:${port}`;
     const { page } = await openPage(browser, url, { width: 1440, height: 1000 });
@@ -131,7 +131,7 @@ describe.skipIf(browserPath === undefined)('web console routing', () => {
   it('shows "not found" for a malformed URL escape and stays connected', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using browser = await launch();
-    const url = `${cluster.dashboards[0] ?? ''}/#/partition/orders%/0`;
+    const url = `${cluster.httpAddresses[0] ?? ''}/#/partition/orders%/0`;
     const { page } = await openPage(browser, url, { width: 1440, height: 1000 });
     await expect
       .poll(() => page.locator('.live').textContent(), { timeout: 5_000 })

@@ -16,7 +16,7 @@ describe.skipIf(browserPath === undefined)('web console after a node failure', (
 
   it('accepts a click on "Stay here" during the countdown to switch to another node', async () => {
     await using cluster = await startCluster({ nodes: 3 });
-    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     await page.locator('[data-node="2"] .pill', { hasText: 'active' }).waitFor();
     await cluster.kill(1);
     await page.getByRole('button', { name: 'Stay here' }).focus();
@@ -32,7 +32,7 @@ describe.skipIf(browserPath === undefined)('web console after a node failure', (
     await using cluster = await startCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3, replicationFactor: 1 });
-    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     await cluster.kill(2);
     await page.locator('[data-tile="leaderless"].tile-bad').waitFor();
     expect(await page.locator('.tiles').textContent()).not.toMatch(/is accepted|ISRs are complete/);
@@ -53,7 +53,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await using cluster = await startCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
-    const url = `http://${cluster.dashboards[0]}/#/partition/orders/0`;
+    const url = `http://${cluster.httpAddresses[0]}/#/partition/orders/0`;
     const { page } = await openPage(browser, url, desktop);
     await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
     const banner = () => page.locator('#banner').textContent();
@@ -68,7 +68,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await using cluster = await startCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });
-    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     await expectText(page, '.tiles', 'acks=all is accepted');
     await Promise.all([cluster.kill(2), cluster.kill(3)]);
     await expectText(page, '.tile-note', /^(unknown\n){4}no contact/);
@@ -80,7 +80,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
-    const url = `http://${cluster.dashboards[0]}/#/partition/orders/0`;
+    const url = `http://${cluster.httpAddresses[0]}/#/partition/orders/0`;
     const { page } = await openPage(browser, url, desktop);
     await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
     await client.admin.deleteTopic('orders');
@@ -91,7 +91,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
 
   it('reconnects when its live updates fall behind', async () => {
     await using cluster = await startCluster({ nodes: 1 });
-    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     // Node stats arrive with the first delta, which also sets the baseline delay.
     await page.locator('[data-node="1"] .pill', { hasText: 'active' }).waitFor();
     const request = page.waitForRequest('**/api/live', longWait);
@@ -126,12 +126,12 @@ const state: StateMessage = {
 
 /** Opens the console with a stubbed feed. */
 async function openWithFeed(
-  cluster: { readonly dashboards: readonly string[] },
+  cluster: { readonly httpAddresses: readonly string[] },
   message: StateMessage,
 ) {
   const browser = await launch();
   onTestFinished(() => browser.close());
-  const url = cluster.dashboards[0] ?? '';
+  const url = cluster.httpAddresses[0] ?? '';
   const { page } = await openPage(browser, 'about:blank', { width: 1440, height: 1000 });
   await page.route('**/api/live', (route) =>
     route.fulfill({ body: `data: ${JSON.stringify({ ...message, wallMs: Date.now() })}\n\n` }),

@@ -19,7 +19,7 @@ describe('connect diagnostics', () => {
   const pem = (name: string): Buffer =>
     readFileSync(new URL(`../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 
-  const page: RequestListener = (_, response) => void response.end('a dashboard');
+  const page: RequestListener = (_, response) => void response.end('a console');
 
   it.each([
     ['an HTTP server instead of gRPC', false, {}, /does not speak plaintext gRPC.*client port/],
@@ -53,11 +53,11 @@ describe('connect diagnostics', () => {
     onTestFinished(() => void server.close());
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
-    const tls = { authority: pem('authority'), certificate: null as never, key: null as never };
+    const tls = { ca: pem('authority'), certificate: null as never, key: null as never };
     const connecting = connect({ brokers: [`127.0.0.1:${port}`], connectTimeoutMs: 1_000, tls });
     const error = await rejection(connecting);
     expect(error.message).toMatch(/closed the connection immediately/);
-    expect(error.facts['hasCertificate']).toBeUndefined();
+    expect(error.details['hasCertificate']).toBeUndefined();
   });
 });
 
@@ -114,7 +114,7 @@ describe('connect with a TLS callback', () => {
     fileURLToPath(new URL(`../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 
   const loadTls = (certificate: string, key = certificate): ClientTls => ({
-    authority: readFileSync(path('uses-authority')),
+    ca: readFileSync(path('uses-authority')),
     certificate: readFileSync(path(certificate)),
     key: readFileSync(path(`${key}.key`)),
   });

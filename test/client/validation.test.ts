@@ -41,10 +41,10 @@ describe('client argument validation', () => {
 
   it.each([
     [{ connectTimeoutMs: '5000' }, /^connectTimeoutMs "5000": expected a number/],
-    [{ tls: { ca: 'pem' } }, /^tls: unknown option "ca"; expected one of authority, /],
+    [{ tls: { pfx: 'pem' } }, /^tls: unknown option "pfx"; expected one of ca, /],
     [{ tls: { key: 'pem' } }, /^tls: certificate and key must be set together$/],
     [{ tls: { certificate: 'pem', key: 'pem' } }, /^invalid tls option: /],
-    [{ tls: { authority: './ca.pem' } }, /^invalid tls option: /],
+    [{ tls: { ca: './ca.pem' } }, /^invalid tls option: /],
     [{ brokers: [undefined] }, /^brokers: invalid address undefined/],
     [
       { brokers: ['http://127.0.0.1:1'] },
@@ -73,7 +73,7 @@ describe('client argument validation', () => {
   it('rejects invalid producer options and a missing record', async () => {
     const hw = await connected();
     expect(() => hw.producer({ compression: untyped('lzma') })).toThrow(/^compression "lzma": /);
-    expect(() => hw.producer({ silenceMs: untyped('5') })).toThrow(/^silenceMs 5: /);
+    expect(() => hw.producer({ probeAfterMs: untyped('5') })).toThrow(/^probeAfterMs 5: /);
     const error = await rejection(hw.producer().send(untyped(undefined)));
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
   });

@@ -29,7 +29,7 @@ it('AclCommand grants rights that Java clients use while they re-authenticate', 
   const { brokers, directory } = cluster;
   await using client = await connect({
     brokers,
-    tls: { authority: await readFile(pemPath('authority.pem')) },
+    tls: { ca: await readFile(pemPath('authority.pem')) },
     user: 'admin',
     password,
   });

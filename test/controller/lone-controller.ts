@@ -25,7 +25,7 @@ export function loneController(stateMachine = new MetadataStateMachine(silentLog
       record('clusterFormed', {
         clusterId: theCluster,
         voters: [],
-        featureLevel: featureLevels.featureMax,
+        featureLevel: featureLevels.maxFeatureLevel,
       }),
       registered(1),
     ]),

@@ -72,7 +72,7 @@ describe('broker removal', () => {
   it('makes the removed broker report not ready over HTTP and gRPC', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using hw = await connect({ brokers: [...cluster.brokers] });
-    const readiness = async () => (await fetch(`http://${cluster.dashboards[1]}/readyz`)).text();
+    const readiness = async () => (await fetch(`http://${cluster.httpAddresses[1]}/readyz`)).text();
     const probe = new GrpcConnector({ clock: nodeClock }).connect(
       cluster.brokers[1] ?? '',
       'probe',

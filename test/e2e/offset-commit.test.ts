@@ -19,7 +19,7 @@ describe('offset commits by non-members', () => {
     const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
     const offsets = [0, 7].map((number) => ({
       ...{ topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(number) },
-      ...{ position, note: '' },
+      ...{ position, metadata: '' },
     }));
     const commit = { group: 'billing', member: '', generation: 0, offsets };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
@@ -45,7 +45,7 @@ describe('offset commits by non-members', () => {
       group: 'billing',
       member: '',
       generation: 0,
-      offsets: [{ ...target, note: '' }],
+      offsets: [{ ...target, metadata: '' }],
     };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
       timeoutMs: 5_000,
@@ -85,7 +85,7 @@ describe('offset commits by non-members', () => {
     );
     const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
     const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
-    const offsets = [{ ...target, position, note: 'n'.repeat(500_000) }];
+    const offsets = [{ ...target, position, metadata: 'n'.repeat(500_000) }];
     const before = liveHeapBytes();
     for (let at = 0; at < 60; at++) {
       const commit = { group: `group-${at}`, member: '', generation: 0, offsets };

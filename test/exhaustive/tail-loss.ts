@@ -176,7 +176,7 @@ class TailLossModel {
     const hosted = { topic: this.#topic, partition: model.partition };
     const [released] = releasePartitions([hosted], node, () => trust).records;
     const change = released?.body;
-    const isStep = change?.kind === 'roundOpened' || change?.kind === 'partitionChanged';
+    const isStep = change?.kind === 'electionStarted' || change?.kind === 'partitionChanged';
     return isStep && change.value.state !== undefined
       ? { ...model, partition: change.value.state }
       : model;

@@ -36,7 +36,8 @@ export const fuzzTargets: Readonly<Record<string, () => Promise<FuzzTarget>>> = 
     (await import('./targets/consumer-protocol.ts')).consumerProtocolTarget,
   'backup-copy': async () => (await import('./targets/backups.ts')).backupCopyTarget,
   'storage-text': async () => (await import('./targets/backups.ts')).storageTextTarget,
-  'commit-note': async () => (await import('./targets/commit-note.ts')).commitNoteTarget,
+  'commit-metadata': async () =>
+    (await import('./targets/commit-metadata.ts')).commitMetadataTarget,
   'typed-codecs': async () => (await import('./targets/typed-codecs.ts')).typedCodecsTarget,
   'console-fields': async () => (await import('./targets/console-fields.ts')).consoleFieldsTarget,
   'cli-values': async () => (await import('./targets/settings.ts')).cliValuesTarget,

@@ -42,38 +42,38 @@ afterAll(async () => {
 describe('client memory', () => {
   it('a stalled reader buffers at most its prefetch limit plus one batch', async () => {
     const before = await usedBytes();
-    const prefetchBytesMax = 4 * MiB;
-    const reader = hw.reader({ topic: 'stored', from: 'earliest', prefetchBytesMax });
+    const maxPrefetchBytes = 4 * MiB;
+    const reader = hw.reader({ topic: 'stored', from: 'earliest', maxPrefetchBytes });
     const records = reader[Symbol.asyncIterator]();
     await records.next();
     await waitUntilStable(() => reader.bufferedBytes);
     expect(reader.bufferedBytes).toBeGreaterThan(MiB);
-    expect(reader.bufferedBytes).toBeLessThanOrEqual(prefetchBytesMax + MiB);
+    expect(reader.bufferedBytes).toBeLessThanOrEqual(maxPrefetchBytes + MiB);
     expect((await usedBytes()) - before).toBeLessThan(24 * MiB);
     await reader.close();
   });
 
   it('a stalled consumer buffers at most its prefetch limit plus one batch', async () => {
     const before = await usedBytes();
-    const prefetchBytesMax = 4 * MiB;
+    const maxPrefetchBytes = 4 * MiB;
     const options = {
       group: 'stuck',
       topics: ['stored'],
       from: 'earliest',
-      prefetchBytesMax,
+      maxPrefetchBytes,
     } as const;
     const consumer = hw.consumer(options);
     const records = consumer[Symbol.asyncIterator]();
     await records.next();
     await waitUntilStable(() => consumer.bufferedBytes);
-    expect(consumer.bufferedBytes).toBeLessThanOrEqual(prefetchBytesMax + MiB);
+    expect(consumer.bufferedBytes).toBeLessThanOrEqual(maxPrefetchBytes + MiB);
     expect((await usedBytes()) - before).toBeLessThan(24 * MiB);
     await consumer.close();
   });
 
   it('a producer blocks at its buffer limit while the broker hangs, then resumes', async () => {
-    const bufferBytesMax = 8 * MiB;
-    const writer = hw.producer({ acks: 'leader', bufferBytesMax }).writer();
+    const maxBufferBytes = 8 * MiB;
+    const writer = hw.producer({ acks: 'leader', maxBufferBytes }).writer();
     await writer.write({ topic: 'hung', value });
     await writer.flush();
     const before = await usedBytes();
@@ -86,7 +86,7 @@ describe('client memory', () => {
     const writing = writeAll();
     await waitUntilStable(() => acceptedBytes);
     expect(acceptedBytes).toBeGreaterThan(4 * MiB);
-    expect(acceptedBytes).toBeLessThan(bufferBytesMax + MiB);
+    expect(acceptedBytes).toBeLessThan(maxBufferBytes + MiB);
     expect((await usedBytes()) - before).toBeLessThan(40 * MiB);
     cluster.node(1).resume();
     await writing;

@@ -53,7 +53,7 @@ describe('cluster event journal', () => {
     expect(elections.length).toBeGreaterThan(1);
     expect(elections.at(-1)).toMatchObject({
       reason: 'the previous active controller stopped responding',
-      evidence: expect.objectContaining({ former: String(controller) }) as unknown,
+      details: expect.objectContaining({ former: String(controller) }) as unknown,
     });
     const sequences = events.map(({ sequence }) => sequence);
     expect(sequences).toEqual([...sequences].sort((a, b) => a - b));

@@ -161,12 +161,12 @@ describe('Consumer', () => {
     const options = { group: 'static', topics: ['shared'], from: 'earliest' } as const;
     await using other = hw.consumer({
       ...options,
-      instance: 'b',
+      instanceId: 'b',
       onEvent: (event) => void moved.push(event),
     });
     void other.run(() => undefined);
     const client = await connect({ brokers: cluster.brokers });
-    const consumer = client.consumer({ ...options, instance: 'a', sessionTimeoutMs: 600_000 });
+    const consumer = client.consumer({ ...options, instanceId: 'a', sessionTimeoutMs: 600_000 });
     const replaced = expect(consumer.run(() => undefined)).rejects.toThrow(
       'replaced by another process',
     );
@@ -174,7 +174,7 @@ describe('Consumer', () => {
     const before = assignedPartitions(consumer);
     moved.length = 0;
     // Simulate a restart: the previous instance never leaves the group.
-    await using restarted = hw.consumer({ ...options, instance: 'a' });
+    await using restarted = hw.consumer({ ...options, instanceId: 'a' });
     void restarted.run(() => undefined);
     await expect.poll(() => assignedPartitions(restarted)).toEqual(before);
     expect(moved).toEqual([]);

@@ -4,9 +4,9 @@ import { startCluster } from '../../broker/testing/cluster.ts';
 it('a broker stays ready but reports lost controller contact when the quorum is down', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
   const get = async (path: string) =>
-    (await fetch(`http://${cluster.dashboards[0]}${path}`)).text();
+    (await fetch(`http://${cluster.httpAddresses[0]}${path}`)).text();
   const isInTouch = async () =>
-    /^highwater_in_touch_with_controllers (.)$/m.exec(await get('/metrics'))?.[1];
+    /^highwater_controller_quorum_reachable (.)$/m.exec(await get('/metrics'))?.[1];
   expect(await isInTouch()).toBe('1');
   await Promise.all([cluster.kill(2), cluster.kill(3)]);
   await expect.poll(isInTouch, { timeout: 10_000 }).toBe('0');

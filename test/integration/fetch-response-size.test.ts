@@ -15,7 +15,7 @@ it('a Fetch response stays within 4 MiB when the maximum number of partitions al
     ({ failure }) => failure?.code === 'LEADER_NOT_AVAILABLE',
   );
   expect(failed).toHaveLength(partitions.length);
-  expect(failed[0]?.failure?.facts.get('leader')).toBe('2');
+  expect(failed[0]?.failure?.details.get('leader')).toBe('2');
 });
 
 it('a ListOffsets response stays within 4 MiB when the maximum number of partitions all return errors', async () => {

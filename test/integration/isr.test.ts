@@ -64,7 +64,7 @@ describe('ISR', () => {
         );
         await expect(producer.send({ ...place, value: 'three' })).rejects.toMatchObject({
           outcome: 'not-written',
-          facts: { lastCode: 'NOT_ENOUGH_REPLICAS' },
+          details: { lastCode: 'NOT_ENOUGH_REPLICAS' },
         });
         follower?.resume();
         await waitForLeader(client, place, 3);

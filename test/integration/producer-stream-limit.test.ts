@@ -12,7 +12,7 @@ it('a client runs more producers than the HTTP/2 stream limit without losing a c
   const codes = new Set<string>();
   const producers = Array.from({ length: limits.maxRpcStreamsPerConnection + 50 }, () =>
     // A long silence timeout keeps a slow machine from causing a reconnect.
-    hw.producer({ silenceMs: 60_000, onRetry: ({ error }) => void codes.add(error.code) }),
+    hw.producer({ probeAfterMs: 60_000, onRetry: ({ error }) => void codes.add(error.code) }),
   );
   const receipts = await Promise.all(
     producers.map((producer) => producer.send({ topic: 'orders' })),

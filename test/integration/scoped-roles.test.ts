@@ -96,7 +96,10 @@ describe('authorization with scoped roles', () => {
   it('names the unauthorized topic when a subscription is partly denied', async () => {
     const topics = ['shop.returns', 'wages'];
     await using consumer = shop.consumer({ group: 'shop-mixed', topics, from: 'latest' });
-    await expect(firstOf(consumer)).rejects.toMatchObject({ ...denied, facts: { topic: 'wages' } });
+    await expect(firstOf(consumer)).rejects.toMatchObject({
+      ...denied,
+      details: { topic: 'wages' },
+    });
   });
 
   it('denies browsing an unauthorized topic in the web console', async () => {

@@ -55,7 +55,7 @@ afterAll(async () => {
 });
 
 function client(options: Partial<ConnectOptions>): ReturnType<typeof connect> {
-  const tls = { authority: readFileSync(pathTo('authority.pem')) };
+  const tls = { ca: readFileSync(pathTo('authority.pem')) };
   return connect({ brokers: cluster.brokers, connectTimeoutMs: 3_000, tls, ...options });
 }
 
@@ -83,7 +83,7 @@ describe('a cluster with TLS and tokens', () => {
   });
 
   it('rejects a wrong CA, plaintext, a missing token and an invalid token', async () => {
-    const other = { authority: readFileSync(pathTo('other.pem')) };
+    const other = { ca: readFileSync(pathTo('other.pem')) };
     await expect(client({ token: 'admin-secret', tls: other })).rejects.toMatchObject({
       code: 'CONNECTION_LOST',
     });
@@ -95,7 +95,7 @@ describe('a cluster with TLS and tokens', () => {
   });
 
   it('rejects unauthenticated calls to every public method', async () => {
-    const tls = () => ({ authority: readFileSync(pathTo('authority.pem')) });
+    const tls = () => ({ ca: readFileSync(pathTo('authority.pem')) });
     const channel = new GrpcConnector({ clock: nodeClock, tls }).connect(
       cluster.node(1).grpc,
       'test',
@@ -121,10 +121,10 @@ describe('a cluster with TLS and tokens', () => {
     };
     const mutual = await ProcessCluster.start({ nodes: 1, settings });
     const connectAs = (name: string) => {
-      const [authority, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map(
-        (file) => readFileSync(pathTo(file)),
+      const [ca, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map((file) =>
+        readFileSync(pathTo(file)),
       ) as [Buffer, Buffer, Buffer];
-      return client({ brokers: mutual.brokers, tls: { authority, certificate, key } });
+      return client({ brokers: mutual.brokers, tls: { ca, certificate, key } });
     };
     try {
       await using anna = await connectAs('anna');
@@ -202,7 +202,7 @@ function makeAuthority(name: string): void {
   );
 }
 
-function makeCertificate(name: string, authority: string, uses?: string): void {
+function makeCertificate(name: string, ca: string, uses?: string): void {
   openssl(
     ...['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'],
     ...['-subj', `/CN=${name}`, '-keyout', pathTo(`${name}.key`), '-out', pathTo(`${name}.csr`)],
@@ -211,7 +211,7 @@ function makeCertificate(name: string, authority: string, uses?: string): void {
   writeFileSync(pathTo('names'), `subjectAltName=IP:127.0.0.1,DNS:localhost\n${usage}`);
   openssl(
     ...['x509', '-req', '-in', pathTo(`${name}.csr`), '-days', '2', '-CAcreateserial'],
-    ...['-CA', pathTo(`${authority}.pem`), '-CAkey', pathTo(`${authority}.key`)],
+    ...['-CA', pathTo(`${ca}.pem`), '-CAkey', pathTo(`${ca}.key`)],
     ...['-extfile', pathTo('names'), '-out', pathTo(`${name}.pem`)],
   );
 }

@@ -68,8 +68,8 @@ describe('data loss estimates of cluster elect', () => {
   it('rank a partly replicated log by the records it holds', async () => {
     const { copied, preview, runCli } = await halfCopied('wait');
     expect(await preview()).toMatchObject([
-      { node: 3, recordsLostAtLeast: 0 },
-      { node: 4, recordsLostAtLeast: copied - 2 },
+      { node: 3, minRecordsLost: 0 },
+      { node: 4, minRecordsLost: copied - 2 },
     ]);
     expect((await runCli('t/0 --unclean')).out).toContain('node 3 now leads t/0');
   });
@@ -98,8 +98,8 @@ describe('data loss estimates of cluster elect', () => {
     for (const node of [first, third]) node.start();
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
-      { node: 2, storedEnd: 12n, recordsLostAtLeast: 3 },
-      { node: 4, storedEnd: 5n, recordsLostAtLeast: 0 },
+      { node: 2, storedEnd: 12n, minRecordsLost: 3 },
+      { node: 4, storedEnd: 5n, minRecordsLost: 0 },
     ]);
   });
 
@@ -112,7 +112,10 @@ describe('data loss estimates of cluster elect', () => {
     for (const node of [first, second]) node.kill();
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
-      { node: 4, why: 'has all records acknowledged at acks=all, but may lack semi-sync writes' },
+      {
+        node: 4,
+        reason: 'has all records acknowledged at acks=all, but may lack semi-sync writes',
+      },
     ]);
   });
 
@@ -154,8 +157,8 @@ describe('data loss estimates of cluster elect', () => {
     third.start();
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
-      { node: 3, recordsLostAtLeast: 32 - storedAt(second.id) },
-      { node: 4, recordsLostAtLeast: 0 },
+      { node: 3, minRecordsLost: 32 - storedAt(second.id) },
+      { node: 4, minRecordsLost: 0 },
     ]);
     expect((await runCli('t/0 --unclean')).out).toContain('node 4 now leads t/0');
   });
@@ -204,8 +207,8 @@ describe('data loss estimates of cluster elect', () => {
     third.start();
     await time.advance(4_000);
     const ranked = () => [
-      { node: 2, recordsLostAtLeast: 32 - storedAt(first.id) },
-      { node: 4, recordsLostAtLeast: 0 },
+      { node: 2, minRecordsLost: 32 - storedAt(first.id) },
+      { node: 4, minRecordsLost: 0 },
     ];
     expect(await preview()).toMatchObject(ranked());
     first.restart();

@@ -210,7 +210,7 @@ describe('an unclean election during a read with an end offset', () => {
     survivor.kill();
     await writeFive();
 
-    const options = { topic: 't', follow: false, prefetchBytesMax: 1, session: new Session() };
+    const options = { topic: 't', follow: false, maxPrefetchBytes: 1, session: new Session() };
     const reader = client.reader({ ...options, ...optionsOf(survivor.id) });
     const records = reader[Symbol.asyncIterator]();
     let pending = records.next();
@@ -292,7 +292,7 @@ describe('a consumer that read from a leader epoch unknown to the new leader', (
         records = consumer[Symbol.asyncIterator]();
       }
       const error = await time.complete(rejection(records.next()), 30_000);
-      expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '1' } });
+      expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '1' } });
       const next = await time.complete(nextRecord(consumer[Symbol.asyncIterator]()), 30_000);
       expect([next.offset, next.text()]).toEqual([1n, 'older']);
     },

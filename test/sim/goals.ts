@@ -14,9 +14,9 @@ export const clusterGoals: readonly string[] = [
   // Elections and leadership transfers.
   'electing',
   'leader-elected',
-  'round-opened',
-  'round-waiting',
-  'hand-over-asked',
+  'election-started',
+  'election-waiting',
+  'leadership-transfer-started',
   'leadership-offered',
   'eligible replica elected',
   'stepped-down',

@@ -63,7 +63,7 @@ it('Prometheus accepts the metrics, fills every panel and alerts on a stalled gr
   await client.groups.reset('stalled', { topic: 'orders', to: 'earliest' });
   await client.groups.reset('current', { topic: 'orders', to: 'latest' });
   await client.admin.createQueue({ name: 'unattended', topics: ['orders'] });
-  for (const address of cluster.dashboards) {
+  for (const address of cluster.httpAddresses) {
     const input = await (await fetch(`http://${address}/metrics`)).text();
     expect(spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })).toMatchObject({
       status: 0,
@@ -71,7 +71,7 @@ it('Prometheus accepts the metrics, fills every panel and alerts on a stalled gr
     });
   }
 
-  const query = await startPrometheus(cluster.dashboards);
+  const query = await startPrometheus(cluster.httpAddresses);
   await expect.poll(() => query('up == 1'), patience).toHaveLength(3);
   const firing = () =>
     query('ALERTS{alertname="HighwaterConsumerGroupLagging",alertstate="firing"}');

@@ -54,7 +54,7 @@ it('a log start offset from before a simulated unclean election deletes no new r
 
 it('simulated leadership transfers and shutdowns on a slow network lose no acks=leader write', async () => {
   const reached = await runSeeds(1, 10, { variants: ['delayed'] });
-  expect(reached.get('hand-over-cancelled')).toBeGreaterThan(0);
+  expect(reached.get('leadership-transfer-cancelled')).toBeGreaterThan(0);
   const fences = [...reached.keys()].filter((situation) => situation.startsWith('broker-fenced '));
   expect(fences).toEqual(['broker-fenced controlled shutdown']);
   for (const event of ['shutdown-timed-out', 'shutdown-without-controller'])
@@ -70,5 +70,5 @@ it('a simulated cluster keeps its invariants when nodes skip leader epochs by lo
 it('partly reachable leaders and controllers in a simulation step down without losing records', async () => {
   const reached = await runSeeds(1, 8, { variants: ['bridged'] });
   expect(reached.get('leadership-offered')).toBeGreaterThan(0);
-  expect(reached.get('controller-cut-off')).toBeGreaterThan(0);
+  expect(reached.get('controller-unreachable')).toBeGreaterThan(0);
 });

@@ -93,7 +93,7 @@ const requiredPermission: {
   reassignPartition: alterCluster,
   changeVoter: alterCluster,
   transferController: alterCluster,
-  finaliseFeatures: alterCluster,
+  finalizeFeatures: alterCluster,
 };
 
 const newTopicSettings: {
@@ -303,7 +303,7 @@ export class AdminApi {
     const { settings, own, shared } = this.brokerConfig(context);
     const dynamic = brokerSettings.flatMap(({ name, description }) => {
       const value = own.get(name) ?? shared.get(name);
-      return value === undefined ? [] : [{ name, value, isDefault: false, meaning: description }];
+      return value === undefined ? [] : [{ name, value, isDefault: false, description }];
     });
     return { ...diskUsage(this.#storage()), settings: [...settings, ...dynamic] };
   }
@@ -380,7 +380,7 @@ export class AdminApi {
     if (remoteStorage === undefined) {
       const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
       throw new HighwaterError('INVALID_CONFIG', message, {
-        facts: { setting: 'remote.storage.enable' },
+        details: { setting: 'remote.storage.enable' },
       });
     }
     if (validateOnly) return;

@@ -35,13 +35,13 @@ export async function deleteRecords(
     // The previous leader may have acknowledged records up to the start of this epoch.
     if (beforeOffset <= leadership.epochStart) throw highWatermarkUnknown();
     const message = `cannot delete records before offset ${beforeOffset}: the high watermark is ${highWatermark}`;
-    throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { highWatermark } });
+    throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { details: { highWatermark } });
   }
   // A rebuilt replica learns of open transactions only from their batches.
   const { lastStableOffset } = replica;
   if (beforeOffset > lastStableOffset) {
     const message = `cannot delete records before offset ${beforeOffset} until the transaction at offset ${lastStableOffset} has ended`;
-    throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { facts: { lastStableOffset } });
+    throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { details: { lastStableOffset } });
   }
   // The bucket goes first: a local record may be deleted only if it is uploaded or deleted there.
   const { remote } = replica.log;
@@ -66,7 +66,7 @@ export async function deleteRecords(
   }
   const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);
   const message = `the leader deleted the records before offset ${beforeOffset}, but broker ${missing.join(', ')} did not confirm in time`;
-  throw new HighwaterError('ACK_TIMEOUT', message, { facts: { missing: missing.join(',') } });
+  throw new HighwaterError('ACK_TIMEOUT', message, { details: { missing: missing.join(',') } });
 }
 
 /** Throws unless this broker leads the partition. `verb` says what the caller does to its records. */
@@ -85,5 +85,5 @@ export function findLeader(
   const { leadership } = found.replica;
   if (leadership !== undefined) return { ...found, leadership };
   const message = `only the leader of ${topic}/${partition} can ${verb} its records`;
-  throw new HighwaterError('NOT_LEADER', message, { facts: partitions.leaderHint(ref) });
+  throw new HighwaterError('NOT_LEADER', message, { details: partitions.leaderHint(ref) });
 }

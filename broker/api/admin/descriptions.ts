@@ -96,7 +96,7 @@ export function describeCluster(
   if (image.clusterId === undefined) {
     const message = 'this broker has not registered with a controller since it started';
     throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', message, {
-      facts: { unregistered: 'true' },
+      details: { unregistered: 'true' },
     });
   }
   let underReplicatedPartitions = 0;
@@ -170,9 +170,9 @@ export async function describeTopic(
       partition: partitionNumber(0),
     });
     invariant(found.kind === 'failed', 'every hosted partition must be in the metadata');
-    const facts = new Map(found.failure.facts);
-    if (isTopicName(name)) facts.set('topic', name);
-    throw failureToError({ ...found.failure, facts });
+    const details = new Map(found.failure.details);
+    if (isTopicName(name)) details.set('topic', name);
+    throw failureToError({ ...found.failure, details });
   }
   const { topicId, config } = topic;
   const states = [...topic.partitions.values()];
@@ -200,7 +200,7 @@ export async function describeTopic(
         config.get(setting.name) ??
         (setting.name === 'min.insync.replicas' ? minIsr : (setting.default ?? '')),
       isDefault: !config.has(setting.name),
-      meaning: setting.description,
+      description: setting.description,
     })),
   };
 }

@@ -52,7 +52,7 @@ export async function restoreRecords(
     if (result.kind === 'failed')
       throw new HighwaterError(
         result.code,
-        `cannot restore ${topic.name}/${request.partition}, whose log ends at offset ${replica.logEndOffset}: ${errorTable[result.code].meaning}`,
+        `cannot restore ${topic.name}/${request.partition}, whose log ends at offset ${replica.logEndOffset}: ${errorTable[result.code].description}`,
         { outcome: 'maybe-written' },
       );
 }

@@ -126,7 +126,7 @@ export class OffsetsApi {
       const epochFailure = checkLeaderEpoch(partitions, query, replica);
       if (epochFailure !== undefined) return { topicId, partition, failure: epochFailure };
       if (requiresLeader(lookup.level) && !replica.isLeader) {
-        const failure = createFailure('NOT_LEADER', { facts: partitions.leaderHint(query) });
+        const failure = createFailure('NOT_LEADER', { details: partitions.leaderHint(query) });
         return { topicId, partition, failure };
       }
       if (lookup.level === 'linearizable') {

@@ -1,7 +1,7 @@
 /** One consumer's cursor in one partition. It never blocks: `step` says what to wait for. */
 
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
-import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
+import type { ErrorCode, ErrorDetails } from '../../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
@@ -351,10 +351,10 @@ export class PartitionReader {
     return found.kind === 'failed' ? found.failure : this.#createFailure(code);
   }
 
-  #createFailure(code: ErrorCode, facts: ErrorFacts = {}): Failure {
+  #createFailure(code: ErrorCode, details: ErrorDetails = {}): Failure {
     const { logStartOffset, highWatermark } = this.replica;
     return createFailure(code, {
-      facts: { ...facts, offset: this.#nextOffset, logStartOffset, highWatermark },
+      details: { ...details, offset: this.#nextOffset, logStartOffset, highWatermark },
     });
   }
 

@@ -87,8 +87,8 @@ export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets
 export interface GroupOffset extends PartitionRef {
   /** The next record to process. A commit without it fails for this partition. */
   readonly position?: OffsetAndEpoch | undefined;
-  /** Free-form text, like Kafka's commit metadata. */
-  readonly note: string;
+  /** Free-form text that is stored with the offset. */
+  readonly metadata: string;
   /** In a commit, removes the committed offset instead of setting it to `position`. */
   readonly isRemoval?: boolean | undefined;
   /** In a fetch with `requireStable`, replaces `position` while a transaction may still change it. */
@@ -120,14 +120,14 @@ export interface GroupList {
   readonly groups: readonly GroupSummary[];
   readonly hasMore: boolean;
   /** The `__groups` partitions that other brokers coordinate. */
-  readonly leftOut: readonly number[];
+  readonly omittedPartitions: readonly number[];
 }
 
 export interface GroupDescription extends GroupRoster {
   readonly lags: readonly PartitionLag[];
 }
 
-export const maxNoteLength = 4_096;
+export const maxOffsetMetadataLength = 4_096;
 
 export class GroupApi {
   readonly #options: GroupApiOptions;
@@ -159,7 +159,7 @@ export class GroupApi {
     return new MemberStream(stream, {
       ...this.#options,
       authorize,
-      remoteHost: remoteHostOf(context),
+      clientHost: remoteHostOf(context),
       subscriber: subscriberOf(context),
     });
   }
@@ -223,7 +223,7 @@ export class GroupApi {
       const { generation } = state;
       if (request.generation > generation) {
         const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
-        throw new HighwaterError('NOT_COORDINATOR', message, { facts: { generation } });
+        throw new HighwaterError('NOT_COORDINATOR', message, { details: { generation } });
       }
       const unstable = request.requireStable ? unstablePartitions(state) : new Set<PartitionKey>();
       return [
@@ -232,11 +232,11 @@ export class GroupApi {
         const { topicId, partition } = parsePartitionKey(key);
         const topic = image.topics.get(topicId)?.name ?? '';
         if (!this.#options.admission.maySeeTopic(context, topic)) return [];
-        if (unstable.has(key)) return { topicId, topic, partition, note: '', isUnstable: true };
+        if (unstable.has(key)) return { topicId, topic, partition, metadata: '', isUnstable: true };
         const committed = state.offsets.get(key);
         if (committed === undefined) return [];
-        const { offset, leaderEpoch, note } = committed;
-        return { topicId, topic, partition, position: { offset, leaderEpoch }, note };
+        const { offset, leaderEpoch, metadata } = committed;
+        return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
       });
     });
   }
@@ -244,7 +244,7 @@ export class GroupApi {
   /** Lists the consumer groups that this broker coordinates and the client may describe. */
   async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
     const { admission, coordinator } = this.#options;
-    const leftOut = coordinator.ledElsewhere();
+    const omittedPartitions = coordinator.ledElsewhere();
     const lists = await Promise.all(
       coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
     );
@@ -252,7 +252,7 @@ export class GroupApi {
       .flat()
       .filter(({ type }) => type !== 'share')
       .filter(({ group }) => admission.allows(context, 'describe', { kind: 'group', name: group }));
-    return { ...groupPage(visible, page), leftOut };
+    return { ...groupPage(visible, page), omittedPartitions };
   }
 
   /** Like `describe`, without the cost of measuring lag. */
@@ -378,7 +378,7 @@ export class GroupApi {
         index,
         partition: key,
         ...position,
-        note: truncateNote(entry.note),
+        metadata: truncateMetadata(entry.metadata),
         committedAtMs,
         isRemoval,
       };
@@ -437,8 +437,8 @@ export function groupPage<Summary extends { readonly group: string }>(
  * A native member can only commit partitions that it holds, so they need no lookup. Kafka's members,
  * whose commits always state an instance ID (if only an empty one), can name any partition.
  */
-function isCheckedByAssignment({ member, instance }: CommitOffsetsRequest): boolean {
-  return member !== '' && instance === undefined;
+function isCheckedByAssignment({ member, instanceId }: CommitOffsetsRequest): boolean {
+  return member !== '' && instanceId === undefined;
 }
 
 function lookupError(image: MetadataImage, ref: PartitionRef): ErrorCode | undefined {
@@ -455,8 +455,10 @@ function committedKeys(image: MetadataImage, state: GroupState): PartitionKey[] 
 }
 
 /** Copies through a buffer, because a V8 string slice would retain the whole original. */
-function truncateNote(note: string): string {
-  return note.length > maxNoteLength ? Buffer.from(note.slice(0, maxNoteLength)).toString() : note;
+function truncateMetadata(metadata: string): string {
+  return metadata.length > maxOffsetMetadataLength
+    ? Buffer.from(metadata.slice(0, maxOffsetMetadataLength)).toString()
+    : metadata;
 }
 
 function unknownGroup(group: string): HighwaterError {

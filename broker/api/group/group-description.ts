@@ -40,8 +40,8 @@ export interface GroupRoster extends Omit<GroupSummary, 'members'> {
   readonly members: readonly MemberDescription[];
 }
 
-export interface MemberDescription extends Pick<JoinRequest, 'member' | 'instance' | 'clientHost'> {
-  readonly remoteHost: string;
+export interface MemberDescription extends Pick<JoinRequest, 'member' | 'instanceId' | 'clientId'> {
+  readonly clientHost: string;
   /** A KIP-848 member's epoch. For other members, the group's generation. */
   readonly epoch: number;
   /** Empty for a classic member. */
@@ -73,9 +73,9 @@ export function groupRoster(
   const assignor = state.classic?.protocol ?? state.assignor;
   const members: MemberDescription[] = Array.from(state.members.values(), (member) => ({
     member: member.member,
-    instance: member.instance,
-    clientHost: member.clientHost,
-    remoteHost: member.polling?.remoteHost ?? shard.remoteHostOf(group, member.member),
+    instanceId: member.instanceId,
+    clientId: member.clientId,
+    clientHost: member.polling?.clientHost ?? shard.remoteHostOf(group, member.member),
     epoch: member.polling?.isAway ? pollEpochs.away : (member.polling?.epoch ?? generation),
     subscription: member.subscription,
     assigned: groupKeysByTopic(image, member.target),
@@ -85,9 +85,9 @@ export function groupRoster(
     const assigned = groupKeysByTopic(image, classicPartitions(state, member, image));
     members.push({
       member: member.member,
-      instance: member.instance,
-      clientHost: member.clientId,
-      remoteHost: member.remoteHost,
+      instanceId: member.instanceId,
+      clientId: member.clientId,
+      clientHost: member.clientHost,
       epoch: generation,
       subscription: { topics: [], pattern: '' },
       assigned,

@@ -41,7 +41,7 @@ export type MemberResponse =
     }
   | { readonly kind: 'heartbeat' };
 
-export interface MemberStreamOptions extends Pick<MemberConnection, 'remoteHost'> {
+export interface MemberStreamOptions extends Pick<MemberConnection, 'clientHost'> {
   readonly coordinator: GroupCoordinator;
   readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
   /** Throws unless the client may consume the named topics in this group. */
@@ -71,7 +71,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
     this.#stream = stream;
     this.#options = options;
     this.#connection = {
-      remoteHost: options.remoteHost,
+      clientHost: options.clientHost,
       assign: (generation, assigned) => {
         const partitions = groupKeysByTopic(
           this.#options.metadata.image,
@@ -133,8 +133,8 @@ export class MemberStream implements StreamSession<MemberRequest> {
       this.#options.authorize(group, subscription.topics);
       this.#checkSameMember(group, member);
       checkClientName('member ID', member, 0);
-      checkClientName('instance ID', request.instance, 0);
-      checkClientName('client host', request.clientHost, 0);
+      checkClientName('instance ID', request.instanceId, 0);
+      checkClientName('client ID', request.clientId, 0);
       const shard = this.#options.coordinator.shardFor(group);
       const topics = [...new Set(subscription.topics)].sort();
       const subscriber = subscription.pattern === '' ? undefined : this.#options.subscriber;

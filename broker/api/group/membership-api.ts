@@ -29,13 +29,13 @@ export interface MembershipApiOptions
 }
 
 /** An empty member ID asks for a new one. */
-export interface ClassicJoinRequest extends Omit<ClassicJoin, 'isNew' | 'remoteHost'> {
-  /** Whether the client understands MEMBER_ID_REQUIRED, whose `member` fact is its new ID. */
+export interface ClassicJoinRequest extends Omit<ClassicJoin, 'isNew' | 'clientHost'> {
+  /** Whether the client understands MEMBER_ID_REQUIRED, whose `member` detail is its new ID. */
   readonly canRetryWithId: boolean;
 }
 
 /** An empty member ID in the first heartbeat asks for a new one. */
-export interface PollRequest extends Omit<Poll, 'remoteHost' | 'owned' | 'subscriber'> {
+export interface PollRequest extends Omit<Poll, 'clientHost' | 'owned' | 'subscriber'> {
   readonly owned: readonly TopicPartitions[] | undefined;
 }
 
@@ -62,17 +62,17 @@ export class MembershipApi {
     // kafkajs reports a crash if it joins during a load, as a cluster's first consumer always would.
     await this.#options.coordinator.waitForLoad(group, context.signal);
     const { classic } = this.#shard(context, group);
-    checkClientName('instance ID', request.instance, 0);
+    checkClientName('instance ID', request.instanceId, 0);
     checkClientName('protocol type', request.protocolType, 0);
     const clientId = printableClientId(request.clientId);
     const isNew = request.member === '';
     const member = isNew
-      ? `${request.instance || clientId}-${this.#options.random.uuid()}`
+      ? `${request.instanceId || clientId}-${this.#options.random.uuid()}`
       : request.member;
-    if (isNew && canRetryWithId && request.instance === '') {
+    if (isNew && canRetryWithId && request.instanceId === '') {
       classic.issueId(group, member);
       throw new HighwaterError('MEMBER_ID_REQUIRED', `join again with member ID "${member}"`, {
-        facts: { member },
+        details: { member },
       });
     }
     const protocols = request.protocols.map(({ name, metadata }) => {
@@ -86,7 +86,7 @@ export class MembershipApi {
       isNew,
       clientId,
       protocols,
-      remoteHost: remoteHostOf(context),
+      clientHost: remoteHostOf(context),
     });
   }
 
@@ -123,12 +123,12 @@ export class MembershipApi {
     const member =
       request.member === '' && request.epoch === pollEpochs.join ? random.uuid() : request.member;
     checkClientName('member ID', member, 1);
-    checkClientName('instance ID', request.instance, 0);
+    checkClientName('instance ID', request.instanceId, 0);
     const { assigned, ...result } = await shard.poll(group, {
       ...request,
       member,
       clientId: printableClientId(request.clientId),
-      remoteHost: remoteHostOf(context),
+      clientHost: remoteHostOf(context),
       subscriber: request.pattern ? subscriberOf(context) : undefined,
       topics: request.topics && [...new Set(request.topics)].sort(),
       owned: request.owned && toPartitionKeys(metadata.image, request.owned),

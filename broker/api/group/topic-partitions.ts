@@ -22,7 +22,7 @@ export interface TopicPartitions extends TopicRef {
 
 export interface AssignedPartitions extends TopicPartitions {
   /** For each partition, the generation that assigned it. Empty where that does not apply. */
-  readonly given: readonly number[];
+  readonly assignedGenerations: readonly number[];
 }
 
 /** Returns undefined for an unknown topic name. A topic ID is not checked. */
@@ -63,14 +63,17 @@ export function groupKeysByTopic(
   keys: Iterable<PartitionKey>,
   generations?: ReadonlyMap<PartitionKey, number>,
 ): AssignedPartitions[] {
-  const byTopic = new Map<TopicId, { partitions: PartitionNumber[]; given: number[] }>();
+  const byTopic = new Map<
+    TopicId,
+    { partitions: PartitionNumber[]; assignedGenerations: number[] }
+  >();
   for (const key of keys) {
     const { topicId, partition } = parsePartitionKey(key);
-    const entry = byTopic.get(topicId) ?? { partitions: [], given: [] };
+    const entry = byTopic.get(topicId) ?? { partitions: [], assignedGenerations: [] };
     byTopic.set(topicId, entry);
     entry.partitions.push(partition);
     const generation = generations?.get(key);
-    if (generation !== undefined) entry.given.push(generation);
+    if (generation !== undefined) entry.assignedGenerations.push(generation);
   }
   return Array.from(byTopic, ([topicId, entry]) => ({
     topicId,

@@ -48,7 +48,7 @@ export class GuardVerifier {
     if (guardLock !== undefined && guard?.name !== guardLock) {
       this.#options.admission.traffic.locks.refusedWrites++;
       const message = `topic "${topic.name}" accepts only writes that are guarded by lock "${guardLock}"; acquire it and pass it as the guard`;
-      return createFailure('GUARD_REQUIRED', { message, facts: { lock: guardLock } });
+      return createFailure('GUARD_REQUIRED', { message, details: { lock: guardLock } });
     }
     if (guard === undefined) return undefined;
     // At a weaker level, a deposed leader could acknowledge a token that its successor has fenced.

@@ -272,9 +272,9 @@ function orFailures<Result>(
 ): Promise<readonly Result[]> {
   return sent.catch((caught: unknown) => {
     if (!(caught instanceof HighwaterError)) throw caught;
-    const { code, outcome, facts } = caught;
+    const { code, outcome, details } = caught;
     const message = `the request to node ${leader} failed: ${caught.message}`;
-    const failure = createFailure(code, { message, outcome, facts: { ...facts, leader } });
+    const failure = createFailure(code, { message, outcome, details: { ...details, leader } });
     return failParts.map((fail) => fail(failure));
   });
 }

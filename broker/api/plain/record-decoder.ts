@@ -171,7 +171,7 @@ interface DecodeProblem {
 
 function undecodable({ code, reason }: DecodeProblem, next: number, skipTo: number) {
   const message = `cannot decode offset ${next}: ${reason}. To skip it, continue at offset ${skipTo}`;
-  return { next, failure: createFailure(code, { message, facts: { offset: next, skipTo } }) };
+  return { next, failure: createFailure(code, { message, details: { offset: next, skipTo } }) };
 }
 
 function withRecords(

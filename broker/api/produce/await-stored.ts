@@ -141,7 +141,7 @@ async function attemptSemiSync(
   }
   checkLeadership(replica, request);
   if (result.code !== 'SEMI_SYNC_TIMEOUT' && result.code !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND')
-    throw new HighwaterError(result.code, errorTable[result.code].meaning);
+    throw new HighwaterError(result.code, errorTable[result.code].description);
   return {
     reached: false,
     storedBy: replica.storedBy(request.endOffset),
@@ -188,7 +188,7 @@ function checkLeadership(replica: Partition, request: AwaitStoredRequest): void 
   throw new HighwaterError(
     'LEADERSHIP_LOST',
     `the records written in leader epoch ${receiptEpoch} are not in the log of the new leader (epoch ${epoch})`,
-    { facts: { leaderEpoch: epoch, receiptEpoch } },
+    { details: { leaderEpoch: epoch, receiptEpoch } },
   );
 }
 

@@ -438,14 +438,14 @@ export class ProduceApi {
         return complete(index, { topicId, partition, receipt, logStartOffset, logAppendTime });
       }
       const { code, outcome } = result;
-      const facts = this.#options.partitions.leaderHint({ topicId, topic: '', partition });
+      const details = this.#options.partitions.leaderHint({ topicId, topic: '', partition });
       const { logEndOffset } = replica;
       // The loser of a conditional append needs the log end offset to catch up and retry.
       const mismatch = code === 'OFFSET_MISMATCH' && {
         message: `the log was expected to end at offset ${expectedOffset}, but ends at ${logEndOffset}`,
-        facts: { ...facts, logEndOffset },
+        details: { ...details, logEndOffset },
       };
-      const failure = createFailure(code, { outcome, facts, ...mismatch });
+      const failure = createFailure(code, { outcome, details, ...mismatch });
       complete(index, { topicId, partition, failure });
     };
   }

@@ -38,7 +38,7 @@ export function brokerQueueLogs(dependencies: Dependencies): QueueLogs {
       const { topic, replica } = found;
       const { leadership } = replica;
       if (leadership === undefined)
-        return createFailure('NOT_LEADER', { facts: partitions.leaderHint(ref) });
+        return createFailure('NOT_LEADER', { details: partitions.leaderHint(ref) });
       // A queue on `__queues` would feed itself.
       return internalTopicFailure(topic.name) ?? { topic: topic.name, replica, leadership };
     },

@@ -92,7 +92,7 @@ export class QueueMembershipApi {
     const assigned = await coordinator.shardFor(queue).share.heartbeat(queue, {
       member: memberId,
       clientId: printableClientId(clientId),
-      remoteHost: remoteHostOf(context),
+      clientHost: remoteHostOf(context),
       sessionTimeoutMs: settings.sessionTimeoutMs,
       topics: topics && [...new Set(topics)].sort(),
       mayJoin,

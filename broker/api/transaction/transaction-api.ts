@@ -102,7 +102,7 @@ export class TransactionApi {
   ): Promise<ProducerIdentity> {
     const shard = this.#shardFor(context, 'write', transactionalId);
     const { maxTimeoutMs } = this.#options.transactions;
-    checkClientName('producer instance', request.instance, 0);
+    checkClientName('producer instance', request.instanceId, 0);
     if (request.timeoutMs < 1 || request.timeoutMs > maxTimeoutMs)
       throw transactionalIdError(
         transactionalId,

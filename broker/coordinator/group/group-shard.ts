@@ -64,7 +64,7 @@ export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
 }
 
 /** Names a member by its ID, its instance ID, or both. */
-export type MemberRef = Pick<Member, 'member' | 'instance'>;
+export type MemberRef = Pick<Member, 'member' | 'instanceId'>;
 
 export interface GroupShardOptions extends ShardOptions {
   readonly image: () => MetadataImage;
@@ -185,7 +185,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const state = this.#open(group);
     const isLeaving =
       poll.epoch === pollEpochs.leave ||
-      (poll.epoch === pollEpochs.away && state.members.get(poll.member)?.instance === '');
+      (poll.epoch === pollEpochs.away && state.members.get(poll.member)?.instanceId === '');
     const rejection =
       checkPoll(state, poll, this.#catalog(group)) ??
       (isLeaving ? undefined : this.#updatePollingMember(state, poll));
@@ -208,7 +208,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       : state.members;
     const found = refs.map((ref) =>
       ref.member === ''
-        ? (findStaticMember(all, ref.instance) ?? unknownMember)
+        ? (findStaticMember(all, ref.instanceId) ?? unknownMember)
         : identify(all, ref),
     );
     const members = found.flatMap((entry) => ('code' in entry ? [] : entry.member));
@@ -229,7 +229,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
 
   /** The IP address that a member connects from. Empty while it is disconnected. */
   remoteHostOf(group: string, member: string): string {
-    return this.#sessions.connectionOf(group, member)?.remoteHost ?? '';
+    return this.#sessions.connectionOf(group, member)?.clientHost ?? '';
   }
 
   /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
@@ -472,7 +472,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     throw new HighwaterError(
       'INVALID_REQUEST',
       `cannot create group ${JSON.stringify(group)}: its __groups partition would hold ${groups} groups; expected at most ${maxGroups}. Delete unused groups.`,
-      { facts: { groups, to: maxGroups } },
+      { details: { groups, to: maxGroups } },
     );
   }
 

@@ -10,7 +10,7 @@ import { expiredMembers, type Session } from './core/sessions.ts';
 /** The coordinator's channel to one member. */
 export interface MemberConnection {
   /** The IP address that the member connects from, if known. */
-  readonly remoteHost?: string | undefined;
+  readonly clientHost?: string | undefined;
   /** Sends the member's full assignment: each partition with the generation that assigned it. */
   assign(generation: number, partitions: ReadonlyMap<PartitionKey, number>): void;
   /** Closes the channel. No error means that the member's leave was committed. */

@@ -112,14 +112,14 @@ export function decodeGroupRecord(
     case 'pendingOffset':
       return decodePendingOffset(parts, body.value);
     case 'offset': {
-      const { position, note, committedAtMs } = body.value;
+      const { position, metadata, committedAtMs } = body.value;
       const id = parsePartition(name, partition);
       if (kind !== 'o' || id === undefined || position === undefined) return undefined;
       return {
         kind: 'offset',
         group,
         partition: id,
-        offset: { ...position, note, committedAtMs },
+        offset: { ...position, metadata, committedAtMs },
       };
     }
   }
@@ -143,8 +143,8 @@ function offsetKey(
   return pendingFor === undefined ? ['o', ...parts] : ['p', ...parts, String(pendingFor)];
 }
 
-function offsetMessage({ offset, leaderEpoch, note, committedAtMs }: OffsetRecord) {
-  return { position: { offset, leaderEpoch }, note, committedAtMs };
+function offsetMessage({ offset, leaderEpoch, metadata, committedAtMs }: OffsetRecord) {
+  return { position: { offset, leaderEpoch }, metadata, committedAtMs };
 }
 
 function decodePendingOffset(
@@ -153,7 +153,7 @@ function decodePendingOffset(
 ): GroupRecord | undefined {
   const key = decodeTombstone(parts);
   if (key?.kind !== 'pending-offset-removed' || offset?.position === undefined) return undefined;
-  const { position, note, committedAtMs } = offset;
+  const { position, metadata, committedAtMs } = offset;
   const writer = { producerId: key.producerId, producerEpoch };
   return {
     kind: 'pending-offset',
@@ -161,7 +161,7 @@ function decodePendingOffset(
     partition: key.partition,
     writer,
     order,
-    offset: { ...position, note, committedAtMs },
+    offset: { ...position, metadata, committedAtMs },
   };
 }
 
@@ -209,17 +209,17 @@ function parsePartition(
 }
 
 function memberMessage(member: Member) {
-  const { instance, clientHost, subscription, sessionTimeoutMs } = member;
+  const { instanceId, clientId, subscription, sessionTimeoutMs } = member;
   return {
-    instance,
-    clientHost,
+    instanceId,
+    clientId,
     topics: subscription.topics,
     topicPattern: subscription.pattern,
     subscriber: subscription.subscriber,
     sessionTimeoutMs,
-    held: Array.from(member.held, ([key, { given, revoked }]) => ({
+    held: Array.from(member.held, ([key, { assignedGeneration, revoked }]) => ({
       partition: parsePartitionKey(key),
-      given,
+      assignedGeneration,
       ...(revoked === undefined ? {} : { revoked }),
     })),
     target: Array.from(member.target, parsePartitionKey),
@@ -228,16 +228,17 @@ function memberMessage(member: Member) {
 }
 
 function toMember(name: string, stored: MemberState): Member {
-  const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = stored;
+  const { instanceId, clientId, topics, topicPattern, sessionTimeoutMs } = stored;
   return {
     member: name,
-    instance,
-    clientHost,
+    instanceId,
+    clientId,
     subscription: { topics, pattern: topicPattern, subscriber: stored.subscriber },
     sessionTimeoutMs,
     held: new Map(
-      stored.held.flatMap(({ partition: id, given, revoked }): [PartitionKey, Ownership][] =>
-        id === undefined ? [] : [[toPartitionKey(id), { given, revoked }]],
+      stored.held.flatMap(
+        ({ partition: id, assignedGeneration, revoked }): [PartitionKey, Ownership][] =>
+          id === undefined ? [] : [[toPartitionKey(id), { assignedGeneration, revoked }]],
       ),
     ),
     target: new Set(stored.target.map(toPartitionKey)),

@@ -4,7 +4,7 @@
  * failure.
  */
 
-import { addressFacts, viaListener } from '../../../proto/metadata/broker-addresses.ts';
+import { addressDetails, viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   type BrokerImage,
   type MetadataImage,
@@ -177,7 +177,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       'NOT_COORDINATOR',
       `this broker is not the coordinator for ${subject}`,
       {
-        facts: leader === undefined ? {} : { leader: leader.nodeId, ...addressFacts(leader) },
+        details: leader === undefined ? {} : { leader: leader.nodeId, ...addressDetails(leader) },
       },
     );
   }

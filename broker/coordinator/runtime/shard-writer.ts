@@ -235,7 +235,7 @@ export class ShardWriter<Change> {
         `the coordinator failed to write to its log (${code}); the change may still be applied`,
         {
           outcome: 'maybe-written',
-          facts: { cause: code },
+          details: { cause: code },
         },
       ),
     );

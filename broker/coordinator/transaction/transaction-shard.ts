@@ -404,6 +404,6 @@ export function transactionalIdError(
   return new HighwaterError(
     code,
     `transactional ID ${JSON.stringify(transactionalId)}: ${reason}`,
-    { facts: { transactionalId } },
+    { details: { transactionalId } },
   );
 }

@@ -129,9 +129,9 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
 
   story.chapter('An operator previews an unclean election and accepts the loss.');
   const { candidates } = await client.admin.elect(payments, { unclean: true, dryRun: true });
-  for (const { node, storedEnd, suspect, why } of candidates)
+  for (const { node, storedEnd, suspect, reason } of candidates)
     story.observe(
-      `highwater cluster elect ${payments.topic}/0 --dry-run: node ${node}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${why}`,
+      `highwater cluster elect ${payments.topic}/0 --dry-run: node ${node}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${reason}`,
     );
   await client.admin.elect(payments, { unclean: true, leader: 1 });
   await until(

@@ -50,7 +50,7 @@ async function measureThroughput(
     config: { flush: 'os' },
   });
   await waitForLeader(client, bulk, 3);
-  const producer = cluster.producer({ batchBytesTarget: 32_000 });
+  const producer = cluster.producer({ targetBatchBytes: 32_000 });
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
   story.chapter(
@@ -94,7 +94,7 @@ async function readRate(
         readFrom: node,
         level: 'any',
         session: new Session(),
-        prefetchBytesMax: 64_000,
+        maxPrefetchBytes: 64_000,
       });
       stop.addEventListener('abort', () => void reader.close(), { once: true });
       for await (const { value } of reader) bytes += value?.length ?? 0;

@@ -100,8 +100,8 @@ export const scaleLesson: Lesson = {
 async function writeRate(client: Client, { topic, assignment }: Layout): Promise<number> {
   const producer = client.producer({
     acks: 'all',
-    batchBytesTarget: 16_000,
-    bufferBytesMax: 1_000_000,
+    targetBatchBytes: 16_000,
+    maxBufferBytes: 1_000_000,
     closeTimeoutMs: 1,
   });
   const value = Buffer.alloc(valueBytes, 'x');

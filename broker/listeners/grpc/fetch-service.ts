@@ -95,6 +95,6 @@ function fitFailures<Result extends { readonly failure?: Failure }>(
   return results.map((result) => {
     remaining -= failureDetailBytes(result.failure);
     if (remaining >= 0 || result.failure === undefined) return result;
-    return { ...result, failure: { ...result.failure, message: '', facts: new Map() } };
+    return { ...result, failure: { ...result.failure, message: '', details: new Map() } };
   });
 }

@@ -48,10 +48,10 @@ function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi):
   );
   router.stream(metadataService.watchMetadata, {
     open: metadata.openSession.bind(metadata),
-    decode: ({ revision, topics, takesParts }) => ({
+    decode: ({ revision, topics, acceptsChunks }) => ({
       revision,
       topics: decodeTopics(topics),
-      acceptsChunks: takesParts,
+      acceptsChunks: acceptsChunks,
     }),
     encode: (update: MetadataUpdate) => update,
   });
@@ -73,7 +73,7 @@ function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi
   registerChange('reassignPartition', adminService.reassignPartition);
   registerChange('changeVoter', adminService.changeVoter);
   registerChange('transferController', adminService.transferController);
-  registerChange('finaliseFeatures', adminService.finaliseFeatures);
+  registerChange('finalizeFeatures', adminService.finalizeFeatures);
   registerChange('alterAcls', adminService.alterAcls);
   registerChange('alterUser', adminService.alterUser);
   registerChange('alterQuota', adminService.alterQuota);

@@ -42,5 +42,5 @@ export function registerQueueService(
 }
 
 function encodeAssigned(assigned: readonly TopicPartitions[]) {
-  return assigned.map((topic) => ({ ...topic, given: [] }));
+  return assigned.map((topic) => ({ ...topic, assignedGenerations: [] }));
 }

@@ -22,15 +22,19 @@ export type ConsoleAccess =
   | { readonly kind: 'on'; readonly requiresToken: boolean };
 
 export function consoleAccess(config: NodeConfig): ConsoleAccess {
-  const { dashboard, httpListen, insecureListen } = config;
+  const { httpListen, insecureListen } = config;
   const requiresToken = config.requiresAuthentication;
-  if (dashboard === 'off')
-    return { kind: 'off', reason: 'the web console is disabled by dashboard=off' };
+  if (config.console === 'off')
+    return { kind: 'off', reason: 'the web console is disabled by console=off' };
   // Exposing the console is opt-in: it does not require client certificates, and without TLS it
   // sends tokens and records in plaintext.
-  if (dashboard === 'auto' && !isLoopback(httpListen.host) && !(requiresToken && insecureListen)) {
+  if (
+    config.console === 'auto' &&
+    !isLoopback(httpListen.host) &&
+    !(requiresToken && insecureListen)
+  ) {
     const reason =
-      'the web console is disabled on non-loopback addresses; set dashboard=on to enable it';
+      'the web console is disabled on non-loopback addresses; set console=on to enable it';
     return { kind: 'off', reason };
   }
   return { kind: 'on', requiresToken };
@@ -156,10 +160,10 @@ async function admit(
     authenticationPolicy(config, usesHttps(config)),
   );
   if (access.authorizer.allows(principal, 'describe', { kind: 'cluster' })) return principal;
-  const { code, message, facts } = access.authorizer.deny(principal, 'describe', {
+  const { code, message, details } = access.authorizer.deny(principal, 'describe', {
     kind: 'cluster',
   });
-  throw new HighwaterError(code, message, { facts });
+  throw new HighwaterError(code, message, { details });
 }
 
 export function httpCredentials(
@@ -223,8 +227,8 @@ export function readOnlyReason(
   config: NodeConfig,
   certificateSubject: string | undefined,
 ): string | undefined {
-  if (config.dashboardReadOnly)
-    return 'the web console is read-only because dashboard-read-only is set';
+  if (config.consoleReadOnly)
+    return 'the web console is read-only because console-read-only is set';
   if (certificateSubject !== undefined) return undefined;
   const hasTokens = config.requiresAuthentication;
   const isLocal = isLoopback(config.httpListen.host);

@@ -58,7 +58,7 @@ const operationTimeoutMs = 6_000;
 export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {
   const { config, clock, access, clients } = options;
   const availability = consoleAccess(config);
-  for (const path of ['/', '/dashboard/'])
+  for (const path of ['/', '/console/'])
     server.route(path, (request, response) => {
       if (availability.kind === 'off') sendText(response, 404, `${availability.reason}\n`);
       else sendConsoleFile(requestPath(request), request, response);

@@ -155,7 +155,7 @@ function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Serve
     {
       ...serverOptions,
       ...secureContextOptions(tls.current),
-      requestCert: tls.current.clientAuthority !== undefined,
+      requestCert: tls.current.clientCa !== undefined,
       // Health probes have no certificate.
       rejectUnauthorized: false,
       handshakeTimeout: limits.maxRpcHandshakeMs,
@@ -166,8 +166,8 @@ function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Serve
   return server;
 }
 
-function secureContextOptions({ certificate, key, clientAuthority }: ServerTls) {
-  return { ...tlsServerOptions, cert: certificate, key, ca: clientAuthority };
+function secureContextOptions({ certificate, key, clientCa }: ServerTls) {
+  return { ...tlsServerOptions, cert: certificate, key, ca: clientCa };
 }
 
 async function dispatch(

@@ -51,9 +51,9 @@ export function sendConsoleFile(
   response: ServerResponse,
 ): void {
   filesByPath ??= readFiles();
-  const file = filesByPath.get(path === '/' ? '/dashboard/index.html' : path);
+  const file = filesByPath.get(path === '/' ? '/console/index.html' : path);
   if (file === undefined) {
-    const isBuilt = filesByPath.has('/dashboard/app.js');
+    const isBuilt = filesByPath.has('/console/app.js');
     const text = isBuilt ? 'not found' : 'the web console is not built; run "npm run build"';
     return sendText(response, 404, `${text}\n`);
   }
@@ -76,7 +76,7 @@ function readFiles(): ReadonlyMap<string, StaticFile> {
   const names = ['index.html', 'app.js', 'app.css', 'icon.svg'].filter((name) =>
     existsSync(join(directory, name)),
   );
-  return new Map(names.map((name) => [`/dashboard/${name}`, loadFile(join(directory, name))]));
+  return new Map(names.map((name) => [`/console/${name}`, loadFile(join(directory, name))]));
 }
 
 function loadFile(path: string): StaticFile {

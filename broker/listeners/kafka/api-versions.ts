@@ -33,9 +33,9 @@ export function registerApiVersions(router: KafkaRouter, { metadata }: BrokerApi
 
 /** The level is 0 until metadata is loaded. It never decreases, so it can be its own epoch. */
 function describeFeatures(level: number): ResponseOf<typeof apiVersionsApi> {
-  const { featureMin, featureMax } = featureLevels;
+  const { minFeatureLevel, maxFeatureLevel } = featureLevels;
   const supportedFeatures = [
-    { name: featureName, minVersion: featureMin, maxVersion: featureMax },
+    { name: featureName, minVersion: minFeatureLevel, maxVersion: maxFeatureLevel },
     { name: transactionFeature, minVersion: 1, maxVersion: 2 },
     { name: shareFeature, minVersion: 1, maxVersion: 1 },
   ];

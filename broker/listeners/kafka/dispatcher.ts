@@ -181,7 +181,7 @@ export class Dispatcher {
     if (isOperationalError(thrown)) return route.handler.fail(thrown, request, context);
     reportUnexpectedError(this.#options, `Kafka/${route.api.name}`, thrown);
     return route.handler.fail(
-      new HighwaterError('INTERNAL', errorTable.INTERNAL.meaning),
+      new HighwaterError('INTERNAL', errorTable.INTERNAL.description),
       request,
       context,
     );

@@ -72,7 +72,7 @@ const denialCodes = new Map<string | undefined, KafkaErrorName>([
 ]);
 
 function resourceTypeOf(error: Failure | HighwaterError): string | undefined {
-  return error instanceof Error ? error.facts['resourceType'] : error.facts.get('resourceType');
+  return error instanceof Error ? error.details['resourceType'] : error.details.get('resourceType');
 }
 
 /** Maps every error after which the client should look for another broker. */

@@ -132,7 +132,7 @@ function toClassicGroup(roster: GroupRoster): ClassicGroup {
     protocolData: roster.state === 'empty' ? '' : roster.assignor,
     members: roster.members.map((member) => ({
       ...identityOf(member),
-      groupInstanceId: member.instance || null,
+      groupInstanceId: member.instanceId || null,
       memberMetadata: member.opaque?.metadata ?? encodeSubscription(member.subscription.topics),
       memberAssignment: member.opaque?.assignment ?? encodeAssignment(member.owned),
     })),
@@ -161,7 +161,7 @@ function toConsumerGroup(roster: GroupRoster): ConsumerGroup {
     assignorName: roster.assignor,
     members: roster.members.map((member) => ({
       ...identityOf(member),
-      instanceId: member.instance || null,
+      instanceId: member.instanceId || null,
       memberEpoch: member.epoch,
       subscribedTopicNames: member.subscription.topics,
       subscribedTopicRegex: member.subscription.pattern || null,
@@ -173,6 +173,6 @@ function toConsumerGroup(roster: GroupRoster): ConsumerGroup {
 }
 
 /** Kafka prints a host as Java does, with a leading slash. */
-function identityOf({ member, clientHost, remoteHost }: MemberDescription) {
-  return { memberId: member, clientId: clientHost, clientHost: `/${remoteHost}` };
+function identityOf({ member, clientId, clientHost }: MemberDescription) {
+  return { memberId: member, clientId, clientHost: `/${clientHost}` };
 }

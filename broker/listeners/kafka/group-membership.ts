@@ -28,7 +28,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
     fail: (error, { memberId }) => ({
       ...groupError(error),
       protocolName: '',
-      memberId: error.facts['member'] ?? memberId,
+      memberId: error.details['member'] ?? memberId,
     }),
     timeoutMs: () => maxRebalanceWaitMs,
   });
@@ -62,13 +62,13 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
     async handle(context, { groupId, memberId, members }) {
       if (context.version < since.batchedLeave) {
         const [code] = await membership.remove(context, groupId, [
-          { member: memberId, instance: '' },
+          { member: memberId, instanceId: '' },
         ]);
         return { errorCode: groupErrorCode(code) };
       }
       const refs = members.map((entry) => ({
         member: entry.memberId,
-        instance: entry.groupInstanceId ?? '',
+        instanceId: entry.groupInstanceId ?? '',
       }));
       const codes = await membership.remove(context, groupId, refs);
       return {
@@ -89,7 +89,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
 function senderOf(request: RequestOf<typeof heartbeatApi>): ClassicSender {
   return {
     member: request.memberId,
-    instance: request.groupInstanceId ?? '',
+    instanceId: request.groupInstanceId ?? '',
     generation: request.generationId,
   };
 }
@@ -102,7 +102,7 @@ async function joinGroup(
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocolType, protocols } = request;
   const view = await membership.join(context, request.groupId, {
     member: request.memberId,
-    instance: request.groupInstanceId ?? '',
+    instanceId: request.groupInstanceId ?? '',
     clientId: context.clientId,
     sessionTimeoutMs,
     rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
@@ -123,7 +123,7 @@ async function joinGroup(
     return { ...response, leader: `former-${view.leader}` };
   const members = view.members.map((member) => ({
     memberId: member.member,
-    groupInstanceId: member.instance || null,
+    groupInstanceId: member.instanceId || null,
     metadata: protocolMetadata(member, view.protocol),
   }));
   return { ...response, leader: view.leader, skipAssignment, members };
@@ -136,7 +136,7 @@ async function consumerHeartbeat(
 ): Promise<ResponseOf<typeof consumerGroupHeartbeatApi>> {
   const { member, epoch, intervalMs, assigned } = await membership.poll(context, request.groupId, {
     member: request.memberId,
-    instance: request.instanceId ?? '',
+    instanceId: request.instanceId ?? '',
     epoch: request.memberEpoch,
     clientId: context.clientId,
     rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? undefined : request.rebalanceTimeoutMs,

@@ -13,7 +13,11 @@ import { partitionNumber, type TopicRef } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { GroupApi } from '../../api/group/group-api.ts';
-import { type CommitResult, type GroupOffset, maxNoteLength } from '../../api/group/group-api.ts';
+import {
+  type CommitResult,
+  type GroupOffset,
+  maxOffsetMetadataLength,
+} from '../../api/group/group-api.ts';
 import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
 import { groupError } from './errors.ts';
@@ -49,7 +53,7 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
         groups.commitOffsets(context, {
           group: request.groupId,
           member: request.memberId,
-          instance: request.groupInstanceId ?? '',
+          instanceId: request.groupInstanceId ?? '',
           generation: request.generationIdOrMemberEpoch,
           offsets,
         }),
@@ -100,7 +104,7 @@ export async function commitTopics(
   commit: (offsets: GroupOffset[]) => Promise<readonly CommitResult[]>,
 ) {
   const fits = ({ committedMetadata }: CommitPartition): boolean =>
-    (committedMetadata ?? '').length <= maxNoteLength;
+    (committedMetadata ?? '').length <= maxOffsetMetadataLength;
   const results = await commit(
     topics.flatMap(({ name, topicId, partitions }) =>
       partitions
@@ -124,7 +128,7 @@ function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset
       offset: offset(Math.max(0, committedOffset)),
       leaderEpoch: leaderEpoch(Math.max(0, committedLeaderEpoch)),
     },
-    note: committedMetadata ?? '',
+    metadata: committedMetadata ?? '',
     // Clients read a negative offset as "none", and kafkajs resets a group by committing one.
     isRemoval: committedOffset < 0,
   };
@@ -239,6 +243,6 @@ function fetchedPartition(partitionIndex: number, errorCode: number, entry?: Gro
     committedOffset: entry?.position?.offset ?? -1,
     // The unknown epoch is 0 here, and -1 in Kafka.
     committedLeaderEpoch: entry?.position?.leaderEpoch || -1,
-    metadata: entry?.note ?? '',
+    metadata: entry?.metadata ?? '',
   };
 }

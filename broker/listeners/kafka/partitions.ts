@@ -70,15 +70,15 @@ export class LeaderHints {
   /** Returns the `currentLeader` field for a partition that failed with `errorCode`. */
   add(
     errorCode: number,
-    { facts }: Failure,
+    { details }: Failure,
   ): { leaderId: number; leaderEpoch: number } | undefined {
     const isRedirect =
       errorCode === kafkaErrors.NOT_LEADER_OR_FOLLOWER ||
       errorCode === kafkaErrors.FENCED_LEADER_EPOCH;
-    if (!isRedirect || !facts.has('leader')) return undefined;
-    const leaderId = Number(facts.get('leader'));
+    if (!isRedirect || !details.has('leader')) return undefined;
+    const leaderId = Number(details.get('leader'));
     (this.#leaders ??= new Set()).add(leaderId);
-    return { leaderId, leaderEpoch: Number(facts.get('leaderEpoch')) };
+    return { leaderId, leaderEpoch: Number(details.get('leaderEpoch')) };
   }
 
   /** Returns the `nodeEndpoints` field. */

@@ -64,7 +64,7 @@ export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
         return api.transactions.init(context, transactionalId, {
           timeoutMs,
           current,
-          instance: '',
+          instanceId: '',
         });
       }
       // As in Kafka, an idempotent producer always gets a new ID, even if it names its current one.

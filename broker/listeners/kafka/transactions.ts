@@ -126,7 +126,7 @@ async function commitInTransaction(
   const results = await groups.commitOffsets(context, {
     group: request.groupId,
     member: request.memberId,
-    instance: request.groupInstanceId ?? '',
+    instanceId: request.groupInstanceId ?? '',
     generation: request.generationId,
     transaction: {
       ...toTransaction(request, context),

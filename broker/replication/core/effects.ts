@@ -250,7 +250,7 @@ interface Halt {
   readonly truncateTo: Offset;
 }
 
-/** A decision and its evidence, logged to explain each change of the leader, the ISR or the log. */
+/** A decision and its details, logged to explain each change of the leader, the ISR or the log. */
 export type PartitionEvent =
   | {
       readonly event: 'became-leader';
@@ -308,7 +308,7 @@ export type PartitionEvent =
       readonly removed: readonly NodeId[];
       readonly logEnd: Offset;
       /** The stored end and the lag of each removed replica. */
-      readonly evidence: readonly { readonly storedEnd: Offset; readonly lagMs: number }[];
+      readonly details: readonly { readonly storedEnd: Offset; readonly lagMs: number }[];
     }
   | {
       readonly event: 'isr-expand-proposed';

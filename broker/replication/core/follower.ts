@@ -229,7 +229,7 @@ function onDiverged(
     return restartLog(state, role, leaderEnd.endOffset, effects);
   // Halt instead of discarding committed records (rule B2.7).
   if (point < watermark && !mayHaveMissedLoss(state, role)) {
-    state.role = { kind: 'stopped', why: 'halted' };
+    state.role = { kind: 'stopped', reason: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
     effects.push({
       kind: 'halt',

@@ -88,7 +88,7 @@ export function onLogFailed(state: PartitionState, input: LogFailed, effects: Ef
   const isElected = role.kind === 'leader' || (role.kind === 'electing' && waitsToLead(state));
   const epoch = isElected ? role.epoch : undefined;
   leaveRole(state, effects);
-  state.role = { kind: 'stopped', why: 'log-failed', isDiskFull: input.isDiskFull === true };
+  state.role = { kind: 'stopped', reason: 'log-failed', isDiskFull: input.isDiskFull === true };
   if (epoch === undefined) return;
   state.forfeitedEpoch = epoch;
   effects.push({ kind: 'resign', leaderEpoch: epoch });

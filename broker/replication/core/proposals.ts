@@ -53,14 +53,14 @@ export function onProposalTick(state: PartitionState, leader: Leader, effects: E
     (node) => node !== state.self && lagMs(state, leader, node) > maxLagMs,
   );
   if (removed.length === 0) return;
-  const evidence = removed.map((node) => ({
+  const details = removed.map((node) => ({
     storedEnd: lastStored(leader, node) ?? state.log.start,
     lagMs: lagMs(state, leader, node),
   }));
   const logEnd = state.log.end;
   effects.push({
     kind: 'event',
-    event: { event: 'isr-shrink-proposed', removed, logEnd, evidence },
+    event: { event: 'isr-shrink-proposed', removed, logEnd, details },
   });
   const kept = isr.filter((node) => !removed.includes(node));
   propose(state, leader, { kind: 'shrink', isr: kept }, effects);
@@ -144,12 +144,12 @@ function isSemiSyncChange(kind: PendingIsr['kind']): kind is 'open' | 'settle' |
 }
 
 /**
- * Explains an ISR change for the event journal. Lag figures go in `evidence`, not in `reason`, so
+ * Explains an ISR change for the event journal. Lag figures go in `details`, not in `reason`, so
  * that the journal can group partitions that changed for the same reason.
  */
 export interface ProposalReason {
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   /** The stored end of each replica being removed, where known. */
   readonly removedAt: ReadonlyMap<NodeId, Offset>;
 }
@@ -157,25 +157,25 @@ export interface ProposalReason {
 /** Call this when the proposal is made. The result is empty if the ISR stays the same. */
 export function proposalReason(state: PartitionState, proposal: IsrProposal): ProposalReason {
   const { role, log } = state;
-  const evidence = new Map<string, string>();
+  const details = new Map<string, string>();
   const removedAt = new Map<NodeId, Offset>();
-  if (role.kind !== 'leader') return { reason: '', evidence, removedAt };
+  if (role.kind !== 'leader') return { reason: '', details, removedAt };
   const proposed = new Set(proposal.isr.map(({ nodeId }) => nodeId));
   const { isr } = role.committed;
   const removed = isr.filter((node) => !proposed.has(node));
   const added = [...proposed].filter((node) => !isr.includes(node));
   for (const node of removed) {
-    evidence.set(`behindMs.${node}`, String(Math.round(lagMs(state, role, node))));
+    details.set(`behindMs.${node}`, String(Math.round(lagMs(state, role, node))));
     const stored = role.followers.get(node)?.storedEnd;
     if (stored === undefined) continue;
-    evidence.set(`behindRecords.${node}`, String(Math.max(0, log.end - stored)));
+    details.set(`behindRecords.${node}`, String(Math.max(0, log.end - stored)));
     removedAt.set(node, stored);
   }
   return {
     reason: [describeNodes(removed, behind), describeNodes(added, caughtUp)]
       .filter(Boolean)
       .join('; '),
-    evidence,
+    details,
     removedAt,
   };
 }

@@ -47,9 +47,9 @@ export type ReadVerdict =
 export function decideRead(state: PartitionState, request: ReadRequest): ReadVerdict {
   const { log, watermark, role } = state;
   if (role.kind === 'stopped') {
-    if (role.why === 'log-failed' && role.isDiskFull)
+    if (role.reason === 'log-failed' && role.isDiskFull)
       return { kind: 'rejected', code: 'DISK_FULL' };
-    return { kind: 'rejected', code: role.why === 'stop' ? 'SHUTTING_DOWN' : 'DAMAGED_LOG' };
+    return { kind: 'rejected', code: role.reason === 'stop' ? 'SHUTTING_DOWN' : 'DAMAGED_LOG' };
   }
   const lost =
     divergedAt(state, request.position) ??

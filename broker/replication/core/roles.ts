@@ -77,7 +77,7 @@ export function onReportRequested(
 /** Stops the replica permanently. Pending requests fail as `maybe-written`. */
 export function onStop(state: PartitionState, effects: Effect[]): void {
   leaveRole(state, effects);
-  state.role = { kind: 'stopped', why: 'stop' };
+  state.role = { kind: 'stopped', reason: 'stop' };
 }
 
 /** True if the replica was elected, and will lead once it has truncated or checked its log. */

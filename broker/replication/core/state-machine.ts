@@ -92,7 +92,7 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
   if (state.role.kind === 'stopped') {
     if (input.kind === 'produce') rejectProduce(input.token, effects);
     if (input.kind === 'follower-opened') onFollowerOpened(state, input, effects);
-    if (input.kind === 'metadata' && state.role.why === 'log-failed')
+    if (input.kind === 'metadata' && state.role.reason === 'log-failed')
       onMetadataAfterFailure(state, input.metadata, effects);
     return;
   }

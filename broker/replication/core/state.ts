@@ -68,8 +68,8 @@ export type Role =
   | Electing
   | Leader
   | Follower
-  | { readonly kind: 'stopped'; readonly why: 'stop' | 'halted' }
-  | { readonly kind: 'stopped'; readonly why: 'log-failed'; readonly isDiskFull: boolean };
+  | { readonly kind: 'stopped'; readonly reason: 'stop' | 'halted' }
+  | { readonly kind: 'stopped'; readonly reason: 'log-failed'; readonly isDiskFull: boolean };
 
 /** The epoch has no leader yet, or this replica was elected but cannot lead, or not yet. */
 interface Electing {

@@ -183,7 +183,7 @@ export class ReplicaReceiver {
         continue;
       }
       this.#options.onOpenAccepted();
-      if (wire.answer?.kind === 'start') seedProducers(slot.replica, wire.answer.value.producers);
+      if (wire.result?.kind === 'start') seedProducers(slot.replica, wire.result.value.producers);
       slot.replica.step({ kind: 'open-responded', stream, leaderEpoch, response });
     }
     const backlogged = this.#appendBatches(frame, payload);
@@ -342,7 +342,7 @@ function seedProducers({ log }: Replica, encoded: Uint8Array | undefined): void 
 
 /** Returns undefined for a response that this version does not understand. */
 function decodeOpenResponse({
-  answer: response,
+  result: response,
 }: LeaderFrame['opened'][number]): OpenResponse | undefined {
   switch (response?.kind) {
     case 'start': {

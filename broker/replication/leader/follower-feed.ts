@@ -80,7 +80,7 @@ export class FollowerFeed implements SlotFeed {
       slot: slot.number,
       stream,
       leaderEpoch,
-      answer: encodeOpenResponse(effect.response, slot),
+      result: encodeOpenResponse(effect.response, slot),
     });
     if (effect.response.kind === 'start') {
       const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
@@ -343,17 +343,17 @@ type WireOpenResponse = LeaderFrame['opened'][number];
 /** A producer snapshot ends its frame, because several could exceed the header's size limit. */
 function responsesPerFrame(responses: readonly WireOpenResponse[]): number {
   const index = responses.findIndex(
-    ({ answer }) => answer?.kind === 'start' && answer.value.producers !== undefined,
+    ({ result }) => result?.kind === 'start' && result.value.producers !== undefined,
   );
   return Math.min(index < 0 ? Infinity : index + 1, limits.maxLinkFrameEntries);
 }
 
 /** A rejection that makes the follower reopen the partition, here or at a new leader. */
 function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): WireOpenResponse {
-  return { slot, stream, leaderEpoch, answer: { kind: 'refused', value: 'NOT_LEADER' } };
+  return { slot, stream, leaderEpoch, result: { kind: 'refused', value: 'NOT_LEADER' } };
 }
 
-function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['answer'] {
+function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['result'] {
   switch (response.kind) {
     case 'start':
       return {

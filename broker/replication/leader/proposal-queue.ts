@@ -7,7 +7,7 @@
  */
 import type {
   PartitionProposal,
-  ProposalAnswer as WireResult,
+  PartitionProposalResult as WireResult,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../../proto/link/control-methods.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -120,7 +120,8 @@ export class ProposalQueue {
     const { metadata, role } = replica.state;
     if (metadata?.leaderEpoch !== wire.leaderEpoch || metadata.leader !== this.#options.nodeId)
       return;
-    const isTransferring = role.kind === 'leader' && role.transfer?.successor === wire.handedOverTo;
+    const isTransferring =
+      role.kind === 'leader' && role.transfer?.successor === wire.transferredTo;
     if (wire.resigns ? role.kind === 'leader' : !isTransferring) return;
     this.add(pending);
   }

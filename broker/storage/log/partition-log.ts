@@ -562,7 +562,7 @@ export class PartitionLog {
       const { highWatermark } = this;
       if (to < highWatermark && !keepCopy) {
         const message = `cannot truncate the log to offset ${to}, below its high watermark ${highWatermark}`;
-        throw new HighwaterError('POSSIBLE_LOSS', message, { facts: { to, highWatermark } });
+        throw new HighwaterError('POSSIBLE_LOSS', message, { details: { to, highWatermark } });
       }
       // Do not wait for batches that are about to be discarded. On a full disk they would block the
       // operations that free space.
@@ -808,7 +808,7 @@ export class PartitionLog {
     const { highWatermark } = this;
     if (to > highWatermark) {
       const message = `cannot delete records up to offset ${to}, above the high watermark ${highWatermark}`;
-      throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { facts: { to, highWatermark } });
+      throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { details: { to, highWatermark } });
     }
     if (to <= this.logStartOffset) {
       const { loaded } = this.#files;
@@ -821,7 +821,7 @@ export class PartitionLog {
       // Delete at least the written records, which may free enough space for the rest.
       await this.#deleteBelow(written);
       const message = `records were deleted only up to offset ${written}, not ${to}: the rest are waiting for disk space; retry later`;
-      throw new HighwaterError('DISK_FULL', message, { facts: { to, written } });
+      throw new HighwaterError('DISK_FULL', message, { details: { to, written } });
     }
     await this.#advanceLogStart(to);
     return this.logStartOffset;
@@ -1127,7 +1127,7 @@ function lower(a: Offset, b: Offset): Offset {
 function outOfRange(from: Offset, { logStartOffset, logEndOffset }: PartitionLog): HighwaterError {
   const message = `offset ${from} is out of range: the log starts at ${logStartOffset} and ends at ${logEndOffset}`;
   return new HighwaterError('OFFSET_OUT_OF_RANGE', message, {
-    facts: { logStartOffset, logEndOffset },
+    details: { logStartOffset, logEndOffset },
   });
 }
 

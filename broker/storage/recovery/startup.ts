@@ -45,7 +45,7 @@ export async function startStorage(options: StorageOptions): Promise<StartedStor
     // The journal is kept until it is fully redone, and corrupt bytes until they have been copied.
     const { path } = options.directory;
     const message = `cannot start: the disk holding ${path} is full. Free some space and restart; no data has been lost.`;
-    throw new HighwaterError('DISK_FULL', message, { cause: error, facts: { path } });
+    throw new HighwaterError('DISK_FULL', message, { cause: error, details: { path } });
   }
 }
 
@@ -133,7 +133,7 @@ async function findLogsWithoutFolder(
     'DAMAGED_LOG',
     `${path}/logs is empty, but ${gone.length} logs had records there. Restore it or mount its disk. ` +
       'If the data is lost, move this data directory away and start with an empty one.',
-    { facts: { path, logs: gone.length } },
+    { details: { path, logs: gone.length } },
   );
 }
 

@@ -45,15 +45,15 @@ export interface RecoveryInput {
 
 export async function classifyLogEnd(
   context: LogContext,
-  evidence: {
+  details: {
     readonly input: RecoveryInput;
     readonly tail: TailScan;
     readonly files: readonly SegmentFile[];
     readonly isKnownGood: boolean;
   },
 ): Promise<TailVerdict> {
-  const { input, tail, files } = evidence;
-  if (!evidence.isKnownGood || isShortOf(tail.end, input.storedTo)) return 'damaged';
+  const { input, tail, files } = details;
+  if (!details.isKnownGood || isShortOf(tail.end, input.storedTo)) return 'damaged';
   // An interrupted write does not leave an unreadable sector.
   if (tail.reason === unreadableReason) return 'damaged';
   let hasLaterBatch = false;

@@ -334,7 +334,7 @@ function shortFileError(path: string, end: LogPosition, bytes: number): Highwate
   return new HighwaterError(
     'DAMAGED_LOG',
     `${path} has only ${bytes} bytes, but ${end.position} were stored; the file was truncated or deleted`,
-    { facts: { path, bytes, stored: end.position } },
+    { details: { path, bytes, stored: end.position } },
   );
 }
 

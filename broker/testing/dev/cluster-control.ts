@@ -44,7 +44,7 @@ export class InProcessControl implements ClusterControl {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.#http = cluster.dashboards;
+    this.#http = cluster.httpAddresses;
   }
 
   nodes(): readonly ControlledNode[] {

@@ -71,7 +71,7 @@ async function runInProcess(context: CommandContext): Promise<number> {
     );
   });
   printBanner(context.output, {
-    dashboard: proxy.address,
+    consoleUrl: proxy.address,
     brokers: cluster.brokers,
     ms: performance.now() - startMs,
   });
@@ -148,7 +148,7 @@ async function serveProcesses(
     layout.nodes.map((node) => node.grpc),
   );
   printBanner(output, {
-    dashboard: proxy.address,
+    consoleUrl: proxy.address,
     brokers: layout.nodes.map((node) => node.grpc),
     ms: performance.now() - startMs,
   });
@@ -198,16 +198,16 @@ async function whenExited(
 }
 
 interface Banner {
-  readonly dashboard: string;
+  readonly consoleUrl: string;
   readonly brokers: readonly string[];
   readonly ms: number;
 }
 
-function printBanner(output: Output, { dashboard, brokers, ms }: Banner): void {
+function printBanner(output: Output, { consoleUrl, brokers, ms }: Banner): void {
   const [first = ''] = brokers;
   // CLI commands need no --brokers for the default port.
   const brokersFlag = first === `127.0.0.1:${defaultClientPort}` ? '' : ` --brokers ${first}`;
-  output.print(`Console    ${dashboard}`);
+  output.print(`Console    ${consoleUrl}`);
   output.print(`Brokers    ${brokers.join(' ')}`);
   output.print(
     `           ${brokers.length === 1 ? 'one node is' : `${brokers.length} nodes are`} ready after ${(ms / 1000).toFixed(1)} s`,
@@ -221,7 +221,7 @@ function printBanner(output: Output, { dashboard, brokers, ms }: Banner): void {
   output.print(
     'Or start sample traffic in the web console, and kill a node. Press Ctrl-C to stop the cluster.',
   );
-  if (output.isJson) output.value({ dashboard, brokers });
+  if (output.isJson) output.value({ consoleUrl, brokers });
 }
 
 async function firstPort(context: CommandContext, directory: string | undefined): Promise<number> {

@@ -24,14 +24,7 @@ import type { Output } from '../output.ts';
 const transferTimeoutMs = 10_000;
 const leaderPollMs = 100;
 const maxConcurrentElections = 32;
-const candidateColumns = [
-  'node',
-  'verifiedEpoch',
-  'storedEnd',
-  'recordsLostAtLeast',
-  'suspect',
-  'why',
-];
+const candidateColumns = ['node', 'verifiedEpoch', 'storedEnd', 'minRecordsLost', 'suspect', 'why'];
 
 export const clusterElectCommand: Command = {
   positionals: ['[topic/partition]'],
@@ -186,9 +179,9 @@ function printTransferPreview(
   const { leader, isr = [] } = before ?? {};
   const { wanted, blockedReason } = preview;
   const isInSync = wanted !== undefined && isr.includes(wanted);
-  const facts = { ...target, leader, wanted, isInSync };
+  const details = { ...target, leader, wanted, isInSync };
   if (output.isJson)
-    output.value(blockedReason === undefined ? facts : { ...facts, blockedReason });
+    output.value(blockedReason === undefined ? details : { ...details, blockedReason });
   if (wanted === leader)
     output.print(`node ${wanted} already leads ${target.topic}/${target.partition}`);
   else if (blockedReason !== undefined)
@@ -318,7 +311,7 @@ async function electInTopic(
       const election = await admin.elect(target, { unclean: true, expectedCandidates, signal });
       return { ...preview, ...election, isElected: election.candidates.length > 0 };
     } catch (caught) {
-      if (HighwaterError.from(caught).facts['silent'] === undefined) throw caught;
+      if (HighwaterError.from(caught).details['unresponsive'] === undefined) throw caught;
       // A node has gone down since the dry run.
       return attempt(state);
     }

@@ -154,9 +154,9 @@ export const clusterEventsCommand: Command = {
         ...(kind === undefined ? {} : { kind }),
         ...(subject === undefined ? {} : { subject }),
       });
-      for await (const { evidence, wallMs, ...event } of events) {
+      for await (const { details, wallMs, ...event } of events) {
         const time = new Date(wallMs).toISOString();
-        if (output.isJson) output.value({ time, ...event, evidence: Object.entries(evidence) });
+        if (output.isJson) output.value({ time, ...event, details: Object.entries(details) });
         else output.print(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
       }
       return exitCodes.ok;

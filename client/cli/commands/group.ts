@@ -186,9 +186,9 @@ async function totalLags(
 }
 
 function memberRows({ members }: GroupInfo): Row[] {
-  return members.map(({ member, instance, clientId, clientHost, held, target }) => ({
+  return members.map(({ member, instanceId, clientId, clientHost, held, target }) => ({
     member,
-    instance,
+    instanceId,
     client: clientId,
     host: clientHost,
     held: held.join(' '),

@@ -220,13 +220,13 @@ function writeLine(
   try {
     return writer.write(record);
   } catch (caught) {
-    const { code, message, outcome, facts } = HighwaterError.from(caught);
+    const { code, message, outcome, details } = HighwaterError.from(caught);
     // An error with a `failed` count is about earlier lines.
-    if (facts['failed'] !== undefined) throw caught;
+    if (details['failed'] !== undefined) throw caught;
     throw new HighwaterError(code, `line ${lineNumber}: ${message}`, {
       cause: caught,
       outcome,
-      facts,
+      details,
     });
   }
 }
@@ -235,10 +235,10 @@ function writeLine(
  * Adds the line number to UNKNOWN_PARTITION, which is detected only after later lines were read.
  */
 function addLineNumber(caught: unknown, firstLines: ReadonlyMap<number, number>): unknown {
-  const { code, message, outcome, facts } = HighwaterError.from(caught);
-  const line = firstLines.get(Number(facts['partition']));
+  const { code, message, outcome, details } = HighwaterError.from(caught);
+  const line = firstLines.get(Number(details['partition']));
   if (code !== 'UNKNOWN_PARTITION' || line === undefined) return caught;
-  return new HighwaterError(code, `line ${line}: ${message}`, { cause: caught, outcome, facts });
+  return new HighwaterError(code, `line ${line}: ${message}`, { cause: caught, outcome, details });
 }
 
 function createLineParser(

@@ -97,10 +97,10 @@ export function DataTable<Row>({ columns, rows, rowKey, empty }: TableProps<Row>
 export const settingColumns: readonly Column<SettingView>[] = [
   {
     title: 'Setting',
-    cell: ({ name, meaning }) => (
+    cell: ({ name, description }) => (
       <>
         <b>{name}</b>
-        <p class="muted prose">{meaning}</p>
+        <p class="muted prose">{description}</p>
       </>
     ),
   },

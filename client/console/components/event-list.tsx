@@ -34,9 +34,9 @@ export function EventList({
 function EventItem({ last, count, subjects }: EventGroup) {
   const tone = eventTone(last);
   const subject = count === 1 ? last.subject : `${subjects[0] ?? ''} and ${count - 1} more`;
-  const evidence = Object.entries(last.evidence).filter(([, value]) => value !== '');
+  const details = Object.entries(last.details).filter(([, value]) => value !== '');
   if (count > 1)
-    evidence.unshift(['subjects', subjects.join(', ') + (count > subjects.length ? ' …' : '')]);
+    details.unshift(['subjects', subjects.join(', ') + (count > subjects.length ? ' …' : '')]);
   return (
     <li class={`event event-${tone}`} data-kind={last.kind}>
       <details>
@@ -54,8 +54,8 @@ function EventItem({ last, count, subjects }: EventGroup) {
             </span>
           </span>
         </summary>
-        <dl class="evidence">
-          {evidence.map(([name, value]) => (
+        <dl class="event-details">
+          {details.map(([name, value]) => (
             <Fragment key={name}>
               <dt>{name}</dt>
               <dd>{value}</dd>
@@ -67,9 +67,7 @@ function EventItem({ last, count, subjects }: EventGroup) {
   );
 }
 
-/** Leaves out the evidence, which differs between the events of a group. */
+/** Leaves out the details, which differs between the events of a group. */
 function sharedReason(event: EventRow): string {
-  return event.kind === 'isr-changed'
-    ? event.reason
-    : formatEventReason({ ...event, evidence: {} });
+  return event.kind === 'isr-changed' ? event.reason : formatEventReason({ ...event, details: {} });
 }

@@ -64,7 +64,7 @@ export function LineChart<Sample extends { readonly wallMs: number }>(props: Cha
 }
 
 /** The colour is read on every draw, so that the chart follows the theme. */
-function colour(name: string, alpha = ''): () => string {
+function color(name: string, alpha = ''): () => string {
   return () => getComputedStyle(document.documentElement).getPropertyValue(name).trim() + alpha;
 }
 
@@ -72,7 +72,7 @@ function plotOptions<Sample>(
   { lines, format, minRange }: ChartProps<Sample>,
   width: number,
 ): UPlot.Options {
-  const axis = { stroke: colour('--muted'), font: '11px system-ui', ticks: { show: false } };
+  const axis = { stroke: color('--muted'), font: '11px system-ui', ticks: { show: false } };
   const formatTick = (seconds: number): string =>
     new Date(seconds * 1_000).toTimeString().slice(0, 8);
   return {
@@ -100,7 +100,7 @@ function plotOptions<Sample>(
       },
       {
         ...axis,
-        grid: { stroke: colour('--line'), width: 1 },
+        grid: { stroke: color('--line'), width: 1 },
         size: 62,
         space: 36,
         values: (_plot, ticks) => ticks.map(format),
@@ -110,10 +110,10 @@ function plotOptions<Sample>(
       {},
       ...Object.keys(lines).map((label, index) => ({
         label,
-        stroke: colour(`--series-${index + 1}`),
+        stroke: color(`--series-${index + 1}`),
         width: 2,
         points: { show: false },
-        ...(index === 0 ? { fill: colour('--series-1', '22') } : { dash: [6, 4] }),
+        ...(index === 0 ? { fill: color('--series-1', '22') } : { dash: [6, 4] }),
       })),
     ],
   };

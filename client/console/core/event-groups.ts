@@ -49,12 +49,15 @@ function areClose(a: EventRow, b: EventRow): boolean {
 }
 
 /** Classifies an event by its kind, and an ISR change by whether the ISR grew. */
-export function eventTone({ kind, evidence }: EventRow): EventTone {
-  if (kind === 'isr-changed') return isrGrew(evidence) ? 'recovery' : 'loss';
-  if (/^(round-waiting|address-shared|controller-cut-off|quorum-lost|unclean)/.test(kind))
+export function eventTone({ kind, details }: EventRow): EventTone {
+  if (kind === 'isr-changed') return isrGrew(details) ? 'recovery' : 'loss';
+  if (/^(election-waiting|duplicate-address|controller-unreachable|quorum-lost|unclean)/.test(kind))
     return 'warning';
   if (kind.endsWith('-elected')) return 'election';
-  if (/(shrunk|fenced|removed|opened|lost|halted)$/.test(kind) && !kind.endsWith('unfenced'))
+  if (
+    /(shrunk|fenced|removed|election-started|lost|halted)$/.test(kind) &&
+    !kind.endsWith('unfenced')
+  )
     return 'loss';
   return /(expanded|unfenced|registered|elected|restored)$/.test(kind) ? 'recovery' : 'fact';
 }
@@ -70,20 +73,20 @@ export function mayAffect({ subject }: EventRow, partition: string): boolean {
 }
 
 /** Turns `leader-elected` into "Leader elected". */
-export function formatEventKind({ kind, evidence }: EventRow): string {
-  if (kind === 'isr-changed') return isrGrew(evidence) ? 'ISR grew' : 'ISR shrank';
+export function formatEventKind({ kind, details }: EventRow): string {
+  if (kind === 'isr-changed') return isrGrew(details) ? 'ISR grew' : 'ISR shrank';
   const text = kind.replaceAll('-', ' ').replace(/\bisr\b/, 'ISR');
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** Formats the reason, with the old and new ISR or the elected leader where applicable. */
-export function formatEventReason({ kind, subject, reason, evidence }: EventRow): string {
+export function formatEventReason({ kind, subject, reason, details }: EventRow): string {
   if (isSummarySubject(subject)) return reasonLabels[reason] ?? reason;
   if (kind === 'isr-changed')
-    return `${reason === '' ? '' : `${reason}: `}${evidence['before'] ?? ''} → ${evidence['isr'] ?? ''}`;
-  const leader = evidence['leader'];
+    return `${reason === '' ? '' : `${reason}: `}${details['before'] ?? ''} → ${details['isr'] ?? ''}`;
+  const leader = details['leader'];
   const text = reasonLabels[reason] ?? reason;
-  const elapsed = evidence['elapsedMs'];
+  const elapsed = details['elapsedMs'];
   if (kind !== 'leader-elected' || leader === undefined) return text;
   return `node ${leader}: ${text}${elapsed === undefined ? '' : `, decided in ${Math.round(Number(elapsed))} ms`}`;
 }
@@ -93,11 +96,11 @@ const reasonLabels: Readonly<Record<string, string>> = {
   'leader-lost': 'the leader was lost',
 };
 
-function isrGrew(evidence: Readonly<Record<string, string>>): boolean {
+function isrGrew(details: Readonly<Record<string, string>>): boolean {
   // A summary event lists alternatives. The first of each list belongs to the same partition.
   const size = (lists = ''): number => {
     const [list = ''] = lists.split(' or ');
     return list === '' ? 0 : list.split(',').length;
   };
-  return size(evidence['isr']) > size(evidence['before']);
+  return size(details['isr']) > size(details['before']);
 }

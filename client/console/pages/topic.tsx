@@ -81,7 +81,7 @@ export function TopicPage({
 function Settings({ topic }: Props) {
   const settings = useResource<SettingView[]>(`/api/topic-settings?topic=${topic}`, 15_000);
   const matches = currentFilter();
-  const editor = ({ name, value, meaning }: SettingView) => {
+  const editor = ({ name, value, description }: SettingView) => {
     const submit = async (values: FormValues) => {
       await post('/api/actions/alter-topic', { ...values, topic, name });
       settings.reload();
@@ -89,7 +89,7 @@ function Settings({ topic }: Props) {
     };
     return (
       <Action label="Edit" title={`Edit ${name}`} confirm="Save" submit={submit}>
-        <p>{meaning}</p>
+        <p>{description}</p>
         <Field label="Value" hint="Leave it empty to restore the default.">
           <input name="value" defaultValue={value} />
         </Field>

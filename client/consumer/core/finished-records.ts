@@ -1,6 +1,6 @@
 /**
  * Encodes the records that were handled beyond a partition's committed offset. They are stored in
- * the commit's note, so that the next owner handles only the gaps.
+ * the commit's metadata, so that the next owner handles only the gaps.
  *
  * The text has one `offset@epoch:bitmap` entry per leader epoch, with the bitmap in base64url. A
  * record is identified by both offset and epoch: after an unclean election, the same offset may
@@ -15,7 +15,7 @@ export type FinishedRecords = ReadonlyMap<number, number>;
  * this many takes 3,334 characters.
  */
 export const maxLookAhead = 20_000;
-/** The coordinator keeps 4,096 characters of a note, which has other parts too. */
+/** The coordinator keeps 4,096 characters of commit metadata, which has other parts too. */
 const maxTextLength = 3_980;
 const entryPattern = /^(\d{1,15})@(\d{1,15}):([\w-]+)$/;
 
@@ -40,7 +40,7 @@ export function encodeFinished(records: FinishedRecords): string {
   return text.length <= maxTextLength ? text : text.slice(0, text.lastIndexOf(' ', maxTextLength));
 }
 
-/** Any client can write a note, so malformed text is read as "nothing finished". */
+/** Any client can write commit metadata, so malformed text is read as "nothing finished". */
 export function decodeFinished(text: string): FinishedRecords {
   const records = new Map<number, number>();
   if (text.length > maxTextLength) return records;

@@ -325,8 +325,8 @@ function isUncertain(batch: ProducerBatch<unknown>): boolean {
 function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
   const outcome = mayBeWritten ? 'maybe-written' : 'not-written';
   if (error.outcome === outcome) return error;
-  const { code, message, facts, cause } = error;
-  return new HighwaterError(code, message, { facts, cause, outcome });
+  const { code, message, details, cause } = error;
+  return new HighwaterError(code, message, { details, cause, outcome });
 }
 
 function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
@@ -336,7 +336,7 @@ function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
     `delivery timed out after ${batch.attempts} attempts${last === undefined ? '' : `; last error: ${last.message}`}`,
     {
       outcome: isUncertain(batch) ? 'maybe-written' : 'not-written',
-      facts: { attempts: batch.attempts, ...(last === undefined ? {} : { lastCode: last.code }) },
+      details: { attempts: batch.attempts, ...(last === undefined ? {} : { lastCode: last.code }) },
       ...(last === undefined ? {} : { cause: last }),
     },
   );
@@ -347,6 +347,6 @@ function sequenceLostError({ failure }: ProducerBatch<unknown>): HighwaterError 
   return new HighwaterError(
     failure?.code ?? 'LEADERSHIP_LOST',
     'the batch may have been written, but the leader lost the producer state needed to deduplicate it; not retrying, because that could write it twice',
-    { outcome: 'maybe-written', ...(failure && { facts: failure.facts, cause: failure }) },
+    { outcome: 'maybe-written', ...(failure && { details: failure.details, cause: failure }) },
   );
 }

@@ -139,9 +139,9 @@ function matches(event: JournalEvent, { kind, subject }: JournalQuery): boolean 
   );
 }
 
-function estimateBytes({ kind, subject, reason, evidence }: EventDraft): number {
+function estimateBytes({ kind, subject, reason, details }: EventDraft): number {
   let chars = kind.length + subject.length + reason.length;
-  for (const [name, value] of Object.entries(evidence)) {
+  for (const [name, value] of Object.entries(details)) {
     chars += name.length + (typeof value === 'string' ? value.length : 8) + 16;
   }
   return overheadBytes + 2 * chars;

@@ -8,7 +8,7 @@ import type { EventDraft } from '../../state/core/decision.ts';
 
 /** Groups up to this size are not summarized. */
 const maxIndividualEvents = 20;
-/** The number of distinct values that a summary lists per evidence field. */
+/** The number of distinct values that a summary lists per details field. */
 const maxListedValues = 3;
 /** Limits a summary's partition list, since hundreds of events must fit in one message. */
 const maxPartitionListChars = 500;
@@ -31,16 +31,16 @@ export function summarizeEvents(events: readonly EventDraft[]): readonly EventDr
 function summarize(events: readonly EventDraft[]): EventDraft {
   const [first] = events as [EventDraft];
   const { kind, reason, subject } = first;
-  const evidence: Record<string, string | number> = { partitions: formatPartitions(events) };
-  for (const name of Object.keys(first.evidence)) evidence[name] = formatValues(events, name);
-  return { kind, subject: summarySubject(events.length, subject), reason, evidence };
+  const details: Record<string, string | number> = { partitions: formatPartitions(events) };
+  for (const name of Object.keys(first.details)) details[name] = formatValues(events, name);
+  return { kind, subject: summarySubject(events.length, subject), reason, details };
 }
 
 /** Examples: `2` if all events agree, otherwise `2 or 3`. */
 function formatValues(events: readonly EventDraft[], name: string): string | number {
   const values = new Set<string | number>();
-  for (const { evidence } of events) {
-    values.add(evidence[name] ?? '');
+  for (const { details } of events) {
+    values.add(details[name] ?? '');
     if (values.size > maxListedValues) break;
   }
   const [only = ''] = values;

@@ -149,13 +149,13 @@ export interface PartitionProposal {
   /**
    * Completes a transfer: this replica has stored everything and the leader has stopped appending.
    */
-  readonly handedOverTo?: NodeId | undefined;
+  readonly transferredTo?: NodeId | undefined;
   /** The leader yields to this replica, because its followers cannot reach it (rule B3.20). */
   readonly offeredTo?: NodeId | undefined;
   /** The leader can no longer lead in this epoch. */
   readonly resigns: boolean;
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
 }
 
 type ProposalVerdict =
@@ -179,11 +179,11 @@ function evaluateProposal(
     return rejected('UNKNOWN_TOPIC', `topic ${topicId} does not exist`, { topicId });
   const partition = topic.partitions.get(proposal.partition);
   if (partition === undefined) {
-    const facts = { topic: topic.name, partition: proposal.partition };
+    const details = { topic: topic.name, partition: proposal.partition };
     return rejected(
       'UNKNOWN_PARTITION',
       `partition ${topic.name}/${proposal.partition} does not exist`,
-      facts,
+      details,
     );
   }
   const hosted = { topic, partition };
@@ -191,16 +191,16 @@ function evaluateProposal(
   if (stale !== undefined) return stale;
   if (proposal.resigns) return acceptResignation(hosted, sender, proposal);
   if (proposal.partitionEpoch !== partition.partitionEpoch) {
-    const facts = { given: proposal.partitionEpoch, partitionEpoch: partition.partitionEpoch };
+    const details = { given: proposal.partitionEpoch, partitionEpoch: partition.partitionEpoch };
     return rejected(
       'STALE_PARTITION_EPOCH',
-      `${formatPartition(hosted)} is at partition epoch ${facts.partitionEpoch}, not ${facts.given}`,
-      facts,
+      `${formatPartition(hosted)} is at partition epoch ${details.partitionEpoch}, not ${details.given}`,
+      details,
     );
   }
   // This needs the epoch check: a transfer may have been cancelled and restarted, with writes
   // between.
-  if (proposal.handedOverTo !== undefined) return acceptTransfer(hosted, proposal.handedOverTo);
+  if (proposal.transferredTo !== undefined) return acceptTransfer(hosted, proposal.transferredTo);
   return (
     validateIsr(image, hosted, proposal) ??
     validateSemiSync(hosted, proposal) ??
@@ -214,19 +214,19 @@ function validateLeadership(
   proposal: PartitionProposal,
 ): Rejection | undefined {
   const { partition } = hosted;
-  const facts = { leaderEpoch: partition.leaderEpoch, given: proposal.leaderEpoch };
+  const details = { leaderEpoch: partition.leaderEpoch, given: proposal.leaderEpoch };
   if (proposal.leaderEpoch < partition.leaderEpoch) {
     return rejected(
       'FENCED_LEADER_EPOCH',
-      `${formatPartition(hosted)}: leader epoch ${facts.given} is stale`,
-      facts,
+      `${formatPartition(hosted)}: leader epoch ${details.given} is stale`,
+      details,
     );
   }
   if (proposal.leaderEpoch > partition.leaderEpoch) {
     return rejected(
       'UNKNOWN_LEADER_EPOCH',
-      `${formatPartition(hosted)}: leader epoch ${facts.given} is newer than the controller's`,
-      facts,
+      `${formatPartition(hosted)}: leader epoch ${details.given} is newer than the controller's`,
+      details,
     );
   }
   return partition.leader === sender
@@ -234,7 +234,7 @@ function validateLeadership(
     : rejected(
         'NOT_LEADER',
         `broker ${sender} is not the leader of ${formatPartition(hosted)}`,
-        facts,
+        details,
       );
 }
 
@@ -263,11 +263,11 @@ function validateIsr(
     const isSameIncarnation = registered === brokerEpoch;
     const mayJoin = !isAdded || mayJoinIsr(image, hosted, nodeId);
     if (isSameIncarnation && mayJoin) continue;
-    const facts = { nodeId, judged: brokerEpoch, registered: registered ?? 'none' };
+    const details = { nodeId, proposed: brokerEpoch, registered: registered ?? 'none' };
     return rejected(
       'INELIGIBLE_REPLICA',
       `${subject}: broker ${nodeId} is not eligible to join the ISR`,
-      facts,
+      details,
     );
   }
   return undefined;
@@ -296,11 +296,11 @@ function validateSemiSync(
   if (semiSync === 'close') return undefined;
   const max = semiSync === 'settle' ? partition.isr.length : partition.replicas.length;
   if (Number.isInteger(k) && k >= 1 && k <= max) return undefined;
-  const facts = { k, from: 1, to: max };
+  const details = { semiSyncReplicas: k, from: 1, to: max };
   return rejected(
     'INVALID_REQUEST',
     `${subject}: the semi-sync replica count is ${k}; expected 1 to ${max}`,
-    facts,
+    details,
   );
 }
 
@@ -353,13 +353,13 @@ function acceptResignation(
 ): ProposalVerdict {
   const { topic, partition } = hosted;
   const state = nextState(topic, partition, withElection(partition, 'resigned'));
-  const evidence = { leaderEpoch: state.leaderEpoch, ...Object.fromEntries(proposal.evidence) };
+  const details = { leaderEpoch: state.leaderEpoch, ...Object.fromEntries(proposal.details) };
   const reason = proposal.reason === '' ? `broker ${sender} resigned as leader` : proposal.reason;
   const event = {
-    kind: 'round-opened',
+    kind: 'election-started',
     subject: formatPartition(hosted),
     reason,
-    evidence,
+    details,
   } as const;
   return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
 }
@@ -368,17 +368,17 @@ function acceptTransfer(hosted: HostedPartition, successor: NodeId): ProposalVer
   const { topic, partition } = hosted;
   const subject = formatPartition(hosted);
   if (partition.successor !== successor) {
-    const facts = { successor, asked: partition.successor ?? 'none' };
+    const details = { successor, requested: partition.successor ?? 'none' };
     return rejected(
       'STALE_PARTITION_EPOCH',
       `${subject}: no leadership transfer to broker ${successor} is in progress`,
-      facts,
+      details,
     );
   }
   const state = nextState(topic, partition, withElection(partition, 'planned'));
-  const evidence = { leaderEpoch: state.leaderEpoch, successor };
+  const details = { leaderEpoch: state.leaderEpoch, successor };
   const reason = 'the leadership transfer target has caught up with the leader';
-  const event = { kind: 'round-opened', subject, reason, evidence } as const;
+  const event = { kind: 'election-started', subject, reason, details } as const;
   return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
 }
 
@@ -390,22 +390,22 @@ function isrEvent(
   const { partition } = hosted;
   const isSame = sameMembers(partition.isr, state.isr);
   if (isSame && proposal.semiSync === 'unspecified') return undefined;
-  const evidence = {
-    ...Object.fromEntries(proposal.evidence),
+  const details = {
+    ...Object.fromEntries(proposal.details),
     before: partition.isr.join(','),
     isr: state.isr.join(','),
     elr: state.elr.join(','),
     semiSyncMembers: state.semiSyncMembers.join(','),
-    k: state.semiSyncReplicas,
+    semiSyncReplicas: state.semiSyncReplicas,
     leaderEpoch: state.leaderEpoch,
   };
   const subject = formatPartition(hosted);
-  if (!isSame) return { kind: 'isr-changed', subject, reason: proposal.reason, evidence };
+  if (!isSame) return { kind: 'isr-changed', subject, reason: proposal.reason, details };
   const reason =
     state.semiSyncMembers.length === 0
       ? 'no acknowledged records depend on semi-sync replication any more'
       : 'updated the replicas that elections must consult for semi-sync writes';
-  return { kind: 'semi-sync-changed', subject, reason, evidence };
+  return { kind: 'semi-sync-changed', subject, reason, details };
 }
 
 /**
@@ -433,10 +433,10 @@ function decideYield(
   const election = { ...withElection(partition, 'planned'), successor };
   const state = nextState(topic, partition, { ...withIsr(partition, []), ...election });
   const reason = `broker ${partition.leader} yields leadership because its followers cannot reach it`;
-  const evidence = { leaderEpoch: state.leaderEpoch, successor };
+  const details = { leaderEpoch: state.leaderEpoch, successor };
   return decided(
     undefined,
     [electionStartedRecord(topic.topicId, state)],
-    [{ kind: 'round-opened', subject: formatPartition(shrunk), reason, evidence }],
+    [{ kind: 'election-started', subject: formatPartition(shrunk), reason, details }],
   );
 }

@@ -30,7 +30,7 @@ export interface NodeFeatureLevel {
   /**
    * Undefined if the node has not connected. It is then assumed to support only the lowest level.
    */
-  readonly featureMax: number | undefined;
+  readonly maxFeatureLevel: number | undefined;
 }
 
 /** Raises the feature level. A `level` of 0 selects the highest one that every node supports. */
@@ -38,12 +38,12 @@ export function decideFeatureLevel(
   image: MetadataImage,
   level: number,
   voters: readonly NodeFeatureLevel[],
-): Outcome<{ readonly level: number; readonly hindrance?: string }> {
+): Outcome<{ readonly level: number; readonly blockedReason?: string }> {
   const { to, blocker, highest } = supportedLevels([...image.brokers.values(), ...voters]);
   const wanted = level === 0 ? Math.max(to, image.featureLevel) : level;
   const response = {
     level: wanted,
-    ...(level === 0 && wanted < highest && { hindrance: blocker }),
+    ...(level === 0 && wanted < highest && { blockedReason: blocker }),
   };
   if (wanted === image.featureLevel) return decided(response);
   if (!Number.isInteger(wanted) || wanted < image.featureLevel || wanted > to) {
@@ -54,14 +54,14 @@ export function decideFeatureLevel(
       { level: wanted, from: image.featureLevel, to },
     );
   }
-  const evidence = { before: image.featureLevel, level: wanted };
+  const details = { before: image.featureLevel, level: wanted };
   const event = {
-    kind: 'features-finalised',
+    kind: 'features-finalized',
     subject: 'cluster',
     reason: 'requested by an operator',
-    evidence,
+    details,
   } as const;
-  return decided(response, [record('featureLevelFinalised', { level: wanted })], [event]);
+  return decided(response, [record('featureLevelFinalized', { level: wanted })], [event]);
 }
 
 /**
@@ -74,13 +74,13 @@ function supportedLevels(nodes: readonly NodeFeatureLevel[]): {
   highest: number;
 } {
   const levels = { to: Infinity, blocker: '', highest: 0 };
-  for (const { nodeId, featureMax } of nodes) {
-    const level = featureMax ?? featureLevels.featureMin;
+  for (const { nodeId, maxFeatureLevel } of nodes) {
+    const level = maxFeatureLevel ?? featureLevels.minFeatureLevel;
     levels.highest = Math.max(levels.highest, level);
     if (level >= levels.to) continue;
     levels.to = level;
     levels.blocker =
-      featureMax === undefined
+      maxFeatureLevel === undefined
         ? `node ${nodeId} has not connected to the active controller`
         : `node ${nodeId} supported only up to level ${level} when it last started`;
   }
@@ -106,7 +106,7 @@ export function decideVoters(
   if (new Set(voters.map(({ nodeId }) => nodeId)).size < voters.length) {
     return rejected('INVALID_VOTERS', 'the voter set contains a node twice');
   }
-  const evidence = { before: format(image.voters), voters: format(voters) };
-  const event = { kind: 'voters-changed', subject: 'cluster', reason, evidence } as const;
+  const details = { before: format(image.voters), voters: format(voters) };
+  const event = { kind: 'voters-changed', subject: 'cluster', reason, details } as const;
   return decided(undefined, [record('votersChanged', { voters })], [event]);
 }

@@ -15,7 +15,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
-import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
+import type { ErrorCode, ErrorDetails } from '../../../proto/model/errors.ts';
 import type { EventKind } from '../../../proto/model/events.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -35,7 +35,7 @@ export interface Rejection {
   readonly kind: 'rejected';
   readonly code: ErrorCode;
   readonly message: string;
-  readonly facts: ErrorFacts;
+  readonly details: ErrorDetails;
 }
 
 export type Outcome<Response> = Decided<Response> | Rejection;
@@ -46,7 +46,7 @@ export interface EventDraft {
   /** Such as `orders/3` or `broker 2`. */
   readonly subject: string;
   readonly reason: string;
-  readonly evidence: Readonly<Record<string, string | number>>;
+  readonly details: Readonly<Record<string, string | number>>;
 }
 
 export function decided<Response>(
@@ -58,8 +58,8 @@ export function decided<Response>(
 }
 
 /** `message` should state the offending value and what would be accepted. */
-export function rejected(code: ErrorCode, message: string, facts: ErrorFacts = {}): Rejection {
-  return { kind: 'rejected', code, message, facts };
+export function rejected(code: ErrorCode, message: string, details: ErrorDetails = {}): Rejection {
+  return { kind: 'rejected', code, message, details };
 }
 
 function findTopic(image: MetadataImage, name: string): TopicImage | Rejection {
@@ -91,11 +91,11 @@ export function findPartition(
   const state = topic.partitions.get(partition);
   if (state !== undefined) return { topic, partition: state };
   const { size } = topic.partitions;
-  const facts = { topic: name, partition, partitions: size };
+  const details = { topic: name, partition, partitions: size };
   return rejected(
     'UNKNOWN_PARTITION',
     `partition ${partition} does not exist; topic "${name}" has partitions 0 to ${size - 1}`,
-    facts,
+    details,
   );
 }
 
@@ -115,7 +115,7 @@ export function findAppliedRequest(
 export function withRequestRecord<Response>(
   outcome: Outcome<Response>,
   requestId: string,
-  response: RememberedRequest['answer'],
+  response: RememberedRequest['response'],
   isAppliedElsewhere = false,
 ): Outcome<Response> {
   if (outcome.kind === 'rejected' || requestId === '') return outcome;
@@ -123,7 +123,7 @@ export function withRequestRecord<Response>(
   if (rejection !== undefined) return rejection;
   const isChange = isAppliedElsewhere || outcome.records.length > 0;
   if (!isChange || response.length > limits.maxRememberedResponseBytes) return outcome;
-  const done = record('requestDone', { requestId, answer: response, revision: revision(0) });
+  const done = record('requestDone', { requestId, response, revision: revision(0) });
   return { ...outcome, records: [...outcome.records, done] };
 }
 

@@ -160,7 +160,7 @@ function decideExpiries(maintenance: MaintenanceState, image: MetadataImage): De
   const { fences } = maintenance;
   const { records, events } = fence(image, broker, {
     reason,
-    evidence: { silentMs },
+    details: { silentMs },
     fences,
   });
   return decided(undefined, records, events);

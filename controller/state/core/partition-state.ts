@@ -13,9 +13,9 @@
 import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, TopicImage } from '../../../proto/metadata/image.ts';
 import {
+  type ElectionCause,
   type MetadataRecord,
   type PartitionState,
-  type RoundPurpose,
   record,
 } from '../../../proto/metadata/records.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
@@ -101,12 +101,12 @@ export function withSuspect(state: PartitionState, node: NodeId): ReplicaSets {
 /** Starts an election: raises the leader epoch and clears the leader (rule 6.5). */
 export function withElection(
   state: PartitionState,
-  purpose: Exclude<RoundPurpose, 'unspecified'>,
-): Pick<PartitionState, 'leader' | 'leaderEpoch' | 'roundPurpose' | 'successor'> {
+  purpose: Exclude<ElectionCause, 'unspecified'>,
+): Pick<PartitionState, 'leader' | 'leaderEpoch' | 'electionCause' | 'successor'> {
   return {
     leader: undefined,
     leaderEpoch: leaderEpoch(state.leaderEpoch + 1),
-    roundPurpose: purpose,
+    electionCause: purpose,
     successor: purpose === 'planned' ? state.successor : undefined,
   };
 }
@@ -117,7 +117,7 @@ export function partitionChangedRecord(topicId: TopicId, state: PartitionState):
 }
 
 export function electionStartedRecord(topicId: TopicId, state: PartitionState): MetadataRecord {
-  return record('roundOpened', { topicId, state });
+  return record('electionStarted', { topicId, state });
 }
 
 /** Formats a partition as `topic/number`. */

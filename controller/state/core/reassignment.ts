@@ -265,8 +265,8 @@ function validateTarget(
   target: readonly NodeId[],
 ): Rejection | undefined {
   const { topic, partition } = hosted;
-  const reject = (problem: string, facts = {}): Rejection =>
-    rejected('INVALID_REASSIGNMENT', `${formatPartition(hosted)}: ${problem}`, facts);
+  const reject = (problem: string, details = {}): Rejection =>
+    rejected('INVALID_REASSIGNMENT', `${formatPartition(hosted)}: ${problem}`, details);
   // A shrinking reassignment can be replaced, because it may wait forever for a dead broker.
   if (partition.adding.length > 0) return reject('a reassignment is running; cancel it or wait');
   if (new Set(target).size < target.length)
@@ -344,13 +344,13 @@ function reassignmentEvent(
   kind: EventDraft['kind'],
   reason: string,
 ): EventDraft {
-  const evidence = {
+  const details = {
     replicas: replicas.join(','),
     adding: adding.join(','),
     removing: removing.join(','),
     isr: isr.join(','),
   };
-  return { kind, subject: formatPartition(hosted), reason, evidence };
+  return { kind, subject: formatPartition(hosted), reason, details };
 }
 
 /**

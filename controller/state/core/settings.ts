@@ -98,12 +98,12 @@ export function decideAlterBroker(
   const current = image.brokerConfigs.get(nodeId ?? allBrokers) ?? new Map<string, string>();
   const config = editSettings(current, request, brokerSettings);
   if ('code' in config) return config;
-  const evidence = diffSettings(current, config);
-  if (evidence === undefined) return decided(undefined);
+  const details = diffSettings(current, config);
+  if (details === undefined) return decided(undefined);
   const subject = nodeId === undefined ? 'cluster' : `broker ${nodeId}`;
   return decided(
     undefined,
     [record('brokerConfigChanged', { broker: nodeId ?? allBrokers, config })],
-    [{ kind: 'broker-altered', subject, reason: 'admin request', evidence }],
+    [{ kind: 'broker-altered', subject, reason: 'admin request', details }],
   );
 }

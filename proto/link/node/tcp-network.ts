@@ -29,7 +29,7 @@ export interface LinkCredentials {
   readonly key: string | Buffer;
   readonly certificate: string | Buffer;
   /** The CA that signs the certificates of the cluster's nodes. */
-  readonly authority: string | Buffer;
+  readonly ca: string | Buffer;
   /** The name to verify in peer certificates. Defaults to the dialled host. */
   readonly serverName?: string;
 }
@@ -220,8 +220,8 @@ function createLookup(lookups: DnsResolver): net.LookupFunction {
 function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions & {
   readonly rejectUnauthorized: true;
 } {
-  const { key, certificate, authority } = credentials;
-  return { key, cert: certificate, ca: authority, ...tlsServerOptions, rejectUnauthorized: true };
+  const { key, certificate, ca } = credentials;
+  return { key, cert: certificate, ca, ...tlsServerOptions, rejectUnauthorized: true };
 }
 
 /** SNI does not allow IP addresses. The certificate's name is verified either way. */

@@ -27,7 +27,7 @@ export async function loadCompression(name: CompressionName): Promise<void> {
     throw new HighwaterError(
       'UNSUPPORTED_COMPRESSION',
       `compression ${name} needs a package that is not installed: npm install ${packages[name]}`,
-      { cause, facts: { compression: name, package: packages[name] } },
+      { cause, details: { compression: name, package: packages[name] } },
     );
   }
 }

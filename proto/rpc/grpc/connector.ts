@@ -34,7 +34,7 @@ import { maxTimeoutMs } from './shims/timeouts.ts';
 /** TLS settings of a client. Certificates and keys are PEM contents, not file paths. */
 export interface ClientTls {
   /** CA certificates for verifying the server. Defaults to Node's trusted CAs. */
-  readonly authority?: string | Buffer | undefined;
+  readonly ca?: string | Buffer | undefined;
   /** The client's certificate chain, for mutual TLS. */
   readonly certificate?: string | Buffer | undefined;
   /** The private key of `certificate`. */
@@ -150,21 +150,17 @@ const minReconnectMs = 50;
 const maxReconnectMs = 1000;
 
 export function isSameTls(a: ClientTls, b: ClientTls): boolean {
-  const fields = ['authority', 'certificate', 'key', 'serverName'] as const;
+  const fields = ['ca', 'certificate', 'key', 'serverName'] as const;
   return a === b || fields.every((field) => String(a[field]) === String(b[field]));
 }
 
 /** Throws INVALID_CONFIG if the PEM data is invalid or the key does not match the certificate. */
-export function createChannelCredentials({
-  authority,
-  key,
-  certificate,
-}: ClientTls): ChannelCredentials {
+export function createChannelCredentials({ ca, key, certificate }: ClientTls): ChannelCredentials {
   const toBuffer = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {
-    if (authority !== undefined) validateCaCertificate(authority);
-    return ChannelCredentials.createSsl(toBuffer(authority), toBuffer(key), toBuffer(certificate));
+    if (ca !== undefined) validateCaCertificate(ca);
+    return ChannelCredentials.createSsl(toBuffer(ca), toBuffer(key), toBuffer(certificate));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `invalid tls option: ${String(cause)}`, { cause });
   }

@@ -123,7 +123,7 @@ function describeField(field: protobuf.FieldBase, oneofs: readonly protobuf.OneO
   };
 }
 
-/** `map<K, V> facts` is shorthand for a repeated nested message named `FactsEntry`. */
+/** `map<K, V> details` is shorthand for a repeated nested message named `DetailsEntry`. */
 function describeMapEntry(field: protobuf.MapField): object {
   const label = 'LABEL_OPTIONAL';
   const keyType = describeType({ type: field.keyType, resolvedType: null });

@@ -203,9 +203,9 @@ function reset(socket: Socket): void {
 }
 
 function isMutual(tls: ServerTls | undefined): boolean {
-  return tls?.clientAuthority !== undefined;
+  return tls?.clientCa !== undefined;
 }
 
-function toSecureContextOptions({ certificate, key, clientAuthority }: ServerTls) {
-  return { ...tlsServerOptions, cert: certificate, key, ca: clientAuthority };
+function toSecureContextOptions({ certificate, key, clientCa }: ServerTls) {
+  return { ...tlsServerOptions, cert: certificate, key, ca: clientCa };
 }

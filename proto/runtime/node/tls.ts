@@ -7,7 +7,7 @@ export interface ServerTls {
   readonly certificate: Buffer;
   readonly key: Buffer;
   /** Enables mutual TLS: every client must present a certificate signed by one of these CAs. */
-  readonly clientAuthority?: Buffer;
+  readonly clientCa?: Buffer;
 }
 
 /** TLS settings that can change at run time, shared by all servers of a node. */
@@ -81,13 +81,13 @@ export function formatRemoteAddress(
 }
 
 /**
- * Throws unless `authority` contains a PEM certificate. Node's TLS silently accepts other input
+ * Throws unless `ca` contains a PEM certificate. Node's TLS silently accepts other input
  * (empty, a file path, DER) and then trusts no peer.
  */
-export function validateCaCertificate(authority: string | Buffer): void {
-  if (!authority.includes('-----BEGIN '))
+export function validateCaCertificate(ca: string | Buffer): void {
+  if (!ca.includes('-----BEGIN '))
     throw new Error(
       'the CA certificate is not in PEM format: it has no -----BEGIN CERTIFICATE----- line',
     );
-  void new X509Certificate(authority);
+  void new X509Certificate(ca);
 }

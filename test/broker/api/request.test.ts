@@ -120,7 +120,7 @@ describe('many waiting requests that become ready at once', () => {
 
   it('WatchMetadata spreads the updates for one change over event-loop ticks', async () => {
     const { work, change, channels } = await metadataNode();
-    const request = { revision: revision(0), topics: [], takesParts: false };
+    const request = { revision: revision(0), topics: [], acceptsChunks: false };
     for (const channel of channels)
       channel.stream(metadataService.watchMetadata, ignoreAll).send(request);
     await expect.poll(() => work.count, pollOptions).toBe(callers);

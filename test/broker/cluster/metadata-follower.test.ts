@@ -70,8 +70,8 @@ describe('MetadataFollower', () => {
   });
 
   it('stops at an unsupported feature level', async () => {
-    const level = featureLevels.featureMax + 1;
-    const records = [...snapshotRecords(image), record('featureLevelFinalised', { level })];
+    const level = featureLevels.maxFeatureLevel + 1;
+    const records = [...snapshotRecords(image), record('featureLevelFinalized', { level })];
     const { world, follower, images, errors } = await followSnapshot(records, 1);
     await world.until(() => images.length + errors.length > 0);
     expect(errors).toEqual([expect.stringContaining(`the cluster is at feature level ${level}`)]);

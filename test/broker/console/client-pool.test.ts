@@ -90,10 +90,10 @@ describe('web console client pool', () => {
 
   it('reconnects after the certificates and their CA are rotated', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'highwater-own-clients-'));
-    const install = (name: string, authority: string): void => {
+    const install = (name: string, ca: string): void => {
       copyFileSync(pem(name), join(folder, 'node.pem'));
       copyFileSync(pem(`${name}.key`), join(folder, 'node.key'));
-      copyFileSync(pem(authority), join(folder, 'ca.pem'));
+      copyFileSync(pem(ca), join(folder, 'ca.pem'));
     };
     install('server', 'authority');
     const settings = {

@@ -36,7 +36,7 @@ function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
     kind: 'leader-elected',
     subject: `orders/${at}`,
     reason: 'leader-lost',
-    evidence: new Map(),
+    details: new Map(),
     revision: revision(at),
   });
   const former = Array.from({ length: from === 0 ? term - 1 : 0 }, (_, index) =>
@@ -89,7 +89,7 @@ describe('web console timeline', () => {
   it('shows a lost quorum', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await cluster.kill(2);
-    const { body } = await fetch(`http://${cluster.dashboards[0]}/api/live`);
+    const { body } = await fetch(`http://${cluster.httpAddresses[0]}/api/live`);
     let feed = '';
     for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
       feed += text;

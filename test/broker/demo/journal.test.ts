@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { formatEvent, parseElection } from '../../../broker/demo/journal.ts';
 import { quantile } from '../../../broker/demo/recording.ts';
 
-function event(evidence: Record<string, string>, kind = 'leader-elected') {
+function event(details: Record<string, string>, kind = 'leader-elected') {
   return {
     sequence: 1,
     wallMs: 0,
     kind,
     subject: 'orders/0',
     reason: 'leader-lost',
-    evidence,
+    details,
     revision: 9,
   };
 }
@@ -49,7 +49,7 @@ describe('parseElection', () => {
 });
 
 describe('formatEvent', () => {
-  it('drops decimal places and empty evidence', () => {
+  it('drops decimal places and empty details', () => {
     expect(formatEvent(event({ silentMs: '47.279', elr: '', isr: '1,2' }))).toBe(
       'leader-elected orders/0: leader-lost (silentMs 47; isr 1,2)',
     );

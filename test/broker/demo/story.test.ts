@@ -11,18 +11,18 @@ function outputOf(columns?: number) {
   return createOutput({ out, err: sink }, false);
 }
 
-function createStory(width: number, hasColour: boolean): { story: Story; lines: string[] } {
+function createStory(width: number, hasColor: boolean): { story: Story; lines: string[] } {
   const lines: string[] = [];
   const recording = new Recording(() => 1_234);
-  return { story: new Story(recording, (line) => lines.push(line), { width, hasColour }), lines };
+  return { story: new Story(recording, (line) => lines.push(line), { width, hasColor }), lines };
 }
 
 describe('demo terminal output', () => {
   it('uses no colour without a terminal, with NO_COLOR, or with TERM=dumb', () => {
-    expect(detectStyle(outputOf(), {})).toEqual({ width: 100, hasColour: false });
-    expect(detectStyle(outputOf(80), {})).toEqual({ width: 80, hasColour: true });
-    expect(detectStyle(outputOf(80), { NO_COLOR: '1' }).hasColour).toBe(false);
-    expect(detectStyle(outputOf(80), { TERM: 'dumb' }).hasColour).toBe(false);
+    expect(detectStyle(outputOf(), {})).toEqual({ width: 100, hasColor: false });
+    expect(detectStyle(outputOf(80), {})).toEqual({ width: 80, hasColor: true });
+    expect(detectStyle(outputOf(80), { NO_COLOR: '1' }).hasColor).toBe(false);
+    expect(detectStyle(outputOf(80), { TERM: 'dumb' }).hasColor).toBe(false);
     const { story, lines } = createStory(60, false);
     story.chapter('begins');
     story.explain('because');

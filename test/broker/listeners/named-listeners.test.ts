@@ -16,7 +16,7 @@ import { isServed, password, signInPlain } from '../security/login/login-node.ts
 const pemPath = (name: string) =>
   join(import.meta.dirname, '../../proto/link/node/certificates', name);
 const pem = (name: string) => readFileSync(pemPath(name));
-const authority = pem('authority.pem');
+const ca = pem('authority.pem');
 const superUser = { user: 'root', password };
 const data = await scratch();
 let node: RunningNode;
@@ -40,7 +40,7 @@ beforeAll(async () => {
   });
   await using hw = await connect({
     brokers: [node.addresses.grpc],
-    tls: { authority },
+    tls: { ca },
     ...superUser,
   });
   for (const name of ['news', 'wages']) await hw.admin.createTopic({ name, partitions: 1 });
@@ -99,10 +99,10 @@ describe('named listeners', () => {
   });
 
   it('require a client certificate with mtls', async () => {
-    const tls = { authority, certificate: pem('node.pem'), key: pem('node.key') };
+    const tls = { ca, certificate: pem('node.pem'), key: pem('node.key') };
     await using hw = await open('mutual', { tls, ...superUser });
     await hw.producer().send({ topic: 'wages', value: 'paid' });
-    const signIn = KafkaTestClient.connect(addressOf('mutual'), { ca: authority }).then((kafka) =>
+    const signIn = KafkaTestClient.connect(addressOf('mutual'), { ca }).then((kafka) =>
       signInPlain(kafka, 'root'),
     );
     await expect(signIn).rejects.toMatchObject({ code: 'CONNECTION_LOST' });

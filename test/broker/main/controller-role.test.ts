@@ -39,7 +39,7 @@ describe('controller start-up', () => {
   });
 });
 
-const { register, heartbeat, alterPartitions, promiseAnswers, allocateProducerIds } =
+const { register, heartbeat, alterPartitions, electionReports, allocateProducerIds } =
   controlMethods;
 
 describe('controller peer identity check', () => {
@@ -67,7 +67,7 @@ describe('controller peer identity check', () => {
       register,
       heartbeat,
       alterPartitions,
-      promiseAnswers,
+      electionReports,
       allocateProducerIds,
     ])
       await expect(link.call(number, { header }, 10_000), `method ${number}`).rejects.toThrow(

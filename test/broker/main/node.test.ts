@@ -37,13 +37,13 @@ describe('first start of a node', () => {
   it('with peer port 0, starts even if the port used for bootstrap has been taken', async () => {
     const settings = singleNodeConfig(join(folder, 'data'));
     const runtime = createNodeRuntime(settings);
-    const neighbour = runtime.createHttpServer();
+    const neighbor = runtime.createHttpServer();
     let former: number | undefined;
     const network: WireNetwork = {
       dial: (to, handlers) => runtime.network.dial(to, handlers),
       async listen(host, port, accept) {
         // If this fails, another process has already taken the port.
-        if (former !== undefined) await neighbour.listen(host, former).catch(() => undefined);
+        if (former !== undefined) await neighbor.listen(host, former).catch(() => undefined);
         const listener = await runtime.network.listen(host, port, accept);
         former = listener.port;
         return listener;
@@ -52,7 +52,7 @@ describe('first start of a node', () => {
     const node = await startNode(settings, { ...runtime, network }, new AbortController().signal);
     expect(node.addresses.peer).toBe(`127.0.0.1:${former}`);
     await node.kill();
-    await neighbour.close();
+    await neighbor.close();
   });
 });
 

@@ -27,13 +27,13 @@ describe('consumer lag metrics', () => {
       await client.producer().send({ topic: 't', partition, timestamp, value: 'v' });
     await client.groups.reset('a"b', { topic: 't', to: 'earliest' });
     await expect
-      .poll(() => scrape(cluster.dashboards, 'highwater_group_lag_records'), patience)
+      .poll(() => scrape(cluster.httpAddresses, 'highwater_group_lag_records'), patience)
       .toEqual([
         '{group="a\\"b",topic="t",partition="0"} 1',
         '{group="a\\"b",topic="t",partition="1"} 2',
       ]);
     const seconds = async () =>
-      (await scrape(cluster.dashboards, 'highwater_group_lag_seconds')).join();
+      (await scrape(cluster.httpAddresses, 'highwater_group_lag_seconds')).join();
     await expect.poll(seconds, patience).toMatch(/\} 1\d{3}\b.*\} 1\d{3}\b/);
     await client.groups.reset('a"b', { topic: 't', to: 'latest' });
     await expect.poll(seconds, patience).toMatch(/\} 0,.*\} 0$/);
@@ -49,9 +49,9 @@ describe('consumer lag metrics', () => {
         client.groups.reset(`g${index}`, { topic: 't', to: 'earliest' }),
       ),
     );
-    const lags = () => scrape(cluster.dashboards, 'highwater_group_lag_records');
+    const lags = () => scrape(cluster.httpAddresses, 'highwater_group_lag_records');
     await expect.poll(lags, patience).toHaveLength(2_000);
     expect((await lags()).filter((line) => line.endsWith(' 1'))).toHaveLength(42);
-    expect(await scrape(cluster.dashboards, 'highwater_groups_incomplete')).not.toEqual([' 0']);
+    expect(await scrape(cluster.httpAddresses, 'highwater_groups_incomplete')).not.toEqual([' 0']);
   });
 });

@@ -8,7 +8,7 @@ describe('node metrics', () => {
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', assignment: [[3], [1]] });
     const offline = async () => {
-      const response = await fetch(`http://${cluster.dashboards[0]}/metrics`);
+      const response = await fetch(`http://${cluster.httpAddresses[0]}/metrics`);
       return /^highwater_partitions_offline .*$/m.exec(await response.text())?.[0];
     };
     expect(await offline()).toBe('highwater_partitions_offline 0');

@@ -6,7 +6,7 @@ import { maxInFlightProposals } from '../../../broker/replication/leader/proposa
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type {
   PartitionProposal,
-  ProposalAnswer,
+  PartitionProposalResult,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
@@ -26,7 +26,7 @@ import { startReplica } from './support/replica-fixture.ts';
 
 describe('retries of replica requests to the controller', () => {
   /** Overrides for an accepting response, or `throws` to fail the request. */
-  type Reply = Partial<ProposalAnswer> | 'throws';
+  type Reply = Partial<PartitionProposalResult> | 'throws';
 
   /** Node 1 leads with node 2 in sync; the controller gives these replies, and then accepts. */
   async function leaderWithController(replies: Reply[]) {
@@ -85,7 +85,7 @@ describe('retries of replica requests to the controller', () => {
 
   it.each([
     ['a resignation', failure, { resigns: true }],
-    ['a leadership transfer', transfer, { handedOverTo: 2 }],
+    ['a leadership transfer', transfer, { transferredTo: 2 }],
   ])('resends %s until a controller gives a definite response', async (_what, input, expected) => {
     const { driver, received, setActive, advanceOneSecond } =
       await leaderWithController(inconclusive);
@@ -317,7 +317,7 @@ describe('ControllerChannel election reports', () => {
       unblock = resolve;
     });
     const handler = (count: () => void, done: Promise<void>) =>
-      controlHandler(controlMethods.promiseAnswers, async ({ answers: reports }) => {
+      controlHandler(controlMethods.electionReports, async ({ reports }) => {
         count();
         for (const { storedEnd } of reports) ends.add(storedEnd);
         await done;

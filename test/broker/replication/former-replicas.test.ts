@@ -105,9 +105,11 @@ describe('closing a replica during a truncation', () => {
     const election = state([1, 2, 3], {
       ...epochs,
       leader: undefined,
-      roundPurpose: 'leader-lost',
+      electionCause: 'leader-lost',
     });
-    manager.apply(after(changed, record('roundOpened', { topicId: theTopic, state: election })));
+    manager.apply(
+      after(changed, record('electionStarted', { topicId: theTopic, state: election })),
+    );
     await world.settle(20_000);
     expect(log.logEndOffset).toBe(2);
     expect(manager.find(theTopic, key.partition)?.state.log).toMatchObject({ end: 2, stored: 2 });

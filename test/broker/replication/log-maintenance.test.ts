@@ -278,8 +278,8 @@ describe('LogMaintenance', () => {
     const log = world.log(0);
     /** Appends more records, lets compaction run, and counts the remaining tombstones. */
     const tombstonesWith = async (isr: readonly number[], epoch: number): Promise<number> => {
-      const facts = { isr: nodes(...isr), partitionEpoch: partitionEpoch(epoch) };
-      drivers[0]?.step({ kind: 'metadata', metadata: metadata(facts) });
+      const details = { isr: nodes(...isr), partitionEpoch: partitionEpoch(epoch) };
+      drivers[0]?.step({ kind: 'metadata', metadata: metadata(details) });
       for (let more = 0; more < 5; more++) {
         log.append([recordAt(log.logEndOffset)]);
         await world.settle();

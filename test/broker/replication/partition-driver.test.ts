@@ -198,9 +198,9 @@ describe('a replica following an uncleanly elected leader', () => {
       toFollower = send;
       if (open.leaderEpoch === 2) return link.sendFrame({ open: [open] });
       if (open.logEnd === 10) return;
-      const answer = { kind: 'reset', value: { logStart: offset(10) } } as const;
+      const result = { kind: 'reset', value: { logStart: offset(10) } } as const;
       const { slot, stream } = open;
-      send({ opened: [{ slot, stream, leaderEpoch: open.leaderEpoch, answer }] });
+      send({ opened: [{ slot, stream, leaderEpoch: open.leaderEpoch, result }] });
     });
     const { world, driver } = await startReplica(2, endpoint);
     driver.step({ kind: 'metadata', metadata: metadata({}) });
@@ -222,12 +222,12 @@ describe('a replica following an uncleanly elected leader', () => {
       const opened = { slot, stream, leaderEpoch: epoch };
       if (epoch === 2 && logEnd === 3) {
         const value = { epoch: leaderEpoch(1), endOffset: offset(1) };
-        return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
+        return send({ opened: [{ ...opened, result: { kind: 'diverging', value } }] });
       }
       if (epoch === 2) return;
       const begin = offset(0);
       const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
       const sent = { ...opened, baseOffset: begin, highWatermark: offset(3), bytes: bytes.length };
       send({ batches: [sent] }, bytes);
@@ -257,7 +257,7 @@ describe('a replica following an uncleanly elected leader', () => {
     world.disk.faults.add(diskFull, failWith('ENOSPC'));
     driver.step({ kind: 'metadata', metadata: metadata(unclean) });
     await world.settle(1_000);
-    expect(driver.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
+    expect(driver.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 3 }]);
     expect(log.logEndOffset).toBe(3);
     // The log accepts appends, so the health check will reopen the replica.
@@ -281,19 +281,19 @@ describe('a replica with a compacted log after an unclean election', () => {
       const highWatermark = offset(4);
       const epochStart = offset(epoch === 1 ? 0 : 4);
       const value = { epochStart, from: logEnd, highWatermark, logStart: offset(0) };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat((epoch === 1 ? compacted : whole).slice(logEnd, logEnd + 2));
       const sent = { ...opened, baseOffset: logEnd, highWatermark, bytes: bytes.length };
       send({ batches: [sent] }, bytes);
     });
     const { world, log, driver } = await startReplica(2, endpoint);
     const follow = (epoch: number, leader: number): Promise<void> => {
-      const facts = {
+      const details = {
         ...{ leader: nodeId(leader), isr: nodes(leader) },
         ...{ leaderEpoch: leaderEpoch(epoch), partitionEpoch: partitionEpoch(epoch) },
         uncleanEpoch: epoch > 1 ? leaderEpoch(2) : undefined,
       };
-      driver.step({ kind: 'metadata', metadata: metadata(facts, { isCompacted: true }) });
+      driver.step({ kind: 'metadata', metadata: metadata(details, { isCompacted: true }) });
       return world.settle(1_000);
     };
     await follow(1, 1);

@@ -90,11 +90,11 @@ describe('ReplicaLog.truncate', () => {
       const opened = { slot, stream, leaderEpoch: epoch };
       if (epoch === 2) {
         const value = { epoch: leaderEpoch(1), endOffset: offset(15) };
-        return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
+        return send({ opened: [{ ...opened, result: { kind: 'diverging', value } }] });
       }
       const begin = offset(0);
       const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat(
         [0, 10].map((baseOffset) => batch({ baseOffset, count: 10, epoch })),
       );
@@ -110,7 +110,7 @@ describe('ReplicaLog.truncate', () => {
     driver.step({ kind: 'metadata', metadata: metadata(next) });
     await world.settle(1_000);
     expect(failures).toMatchObject([{ code: 'DAMAGED_LOG', logEndOffset: 10 }]);
-    expect(driver.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
+    expect(driver.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     // The log accepts appends, so the health check will reopen the replica.
     expect(driver.log.checkAppend(100)).toBeUndefined();
   });
@@ -121,12 +121,12 @@ describe('ReplicaLog.reset', () => {
     const endpoint = scriptedLeader(({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };
       if (logEnd > 0) {
-        const answer = { kind: 'reset', value: { logStart: offset(10) } } as const;
-        return send({ opened: [{ ...opened, answer }] });
+        const result = { kind: 'reset', value: { logStart: offset(10) } } as const;
+        return send({ opened: [{ ...opened, result }] });
       }
       const start = { epochStart: offset(0), from: offset(0), logStart: offset(0) };
       const value = { ...start, highWatermark: offset(0) };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
       const entry = { ...opened, baseOffset: offset(0), highWatermark: offset(1) };
       send({ batches: [{ ...entry, bytes: bytes.length }] }, bytes);
@@ -157,7 +157,7 @@ describe('ReplicaLog high watermark checkpoint', () => {
       const opened = { slot, stream, leaderEpoch: epoch };
       const start = { epochStart: offset(0), from: offset(0), logStart: offset(0) };
       const value = { ...start, highWatermark: offset(3) };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = batch({ baseOffset: 0, count: 3, epoch: leaderEpoch(1) });
       const entry = { ...opened, baseOffset: offset(0), highWatermark: offset(3) };
       send({ batches: [{ ...entry, bytes: bytes.length }] }, bytes);

@@ -26,7 +26,7 @@ import { createManager } from './support/manager-fixture.ts';
 
 /** An election record with nodes 1 and 3 in the ISR. */
 function electionRecord(
-  kind: 'roundOpened' | 'partitionElected',
+  kind: 'electionStarted' | 'partitionElected',
   epochs: readonly [number, number],
   leader?: 1 | 3,
 ) {
@@ -37,7 +37,7 @@ function electionRecord(
       isr: nodes(1, 3),
       leaderEpoch: leaderEpoch(epochs[0]),
       partitionEpoch: partitionEpoch(epochs[1]),
-      ...(leader === undefined ? { roundPurpose: 'leader-lost' as const } : {}),
+      ...(leader === undefined ? { electionCause: 'leader-lost' as const } : {}),
     }),
   });
 }
@@ -171,7 +171,7 @@ describe('ReplicaManager', () => {
 
   it('applies metadata that arrived while a replica was being repaired', async () => {
     const { world, manager, created } = await waitingForRepair();
-    const leaderless = after(created, electionRecord('roundOpened', [2, 2]));
+    const leaderless = after(created, electionRecord('electionStarted', [2, 2]));
     const elected = after(leaderless, electionRecord('partitionElected', [2, 3], 1));
     manager.apply(leaderless);
     await world.settle();
@@ -179,7 +179,7 @@ describe('ReplicaManager', () => {
     manager.apply(elected);
     await world.settle(5);
     expect([...manager.replicas()]).toEqual([]);
-    const again = after(elected, electionRecord('roundOpened', [3, 4]));
+    const again = after(elected, electionRecord('electionStarted', [3, 4]));
     manager.apply(again);
     manager.apply(after(again, electionRecord('partitionElected', [3, 5], 3)));
     await world.run(manager.settled());
@@ -190,7 +190,7 @@ describe('ReplicaManager', () => {
 
   it('keeps a repaired replica marked as possibly missing data until it rejoins the ISR', async () => {
     const { world, manager, created } = await waitingForRepair();
-    const leaderless = after(created, electionRecord('roundOpened', [2, 2]));
+    const leaderless = after(created, electionRecord('electionStarted', [2, 2]));
     const elected = after(leaderless, electionRecord('partitionElected', [2, 3], 1));
     manager.apply(leaderless);
     manager.apply(elected);
@@ -424,7 +424,7 @@ describe('ReplicaManager on a full disk', () => {
       () => {},
     );
     await world.settle(5_000);
-    expect(leader.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
+    expect(leader.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     expect(emitted).toContain('DISK_FULL');
     // Readers get DISK_FULL, not DAMAGED_LOG.
     const read = { offset: offset(0), position: undefined, token: undefined };

@@ -267,7 +267,7 @@ describe('corruption found by a truncation', () => {
       await injectDamage(world, follower);
 
       await world.run(follower.log.truncate(offset(3), false));
-      expect(follower.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
+      expect(follower.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
       expect(emitted).toContain('DAMAGED_LOG');
       await world.settle(10_000);
       await world.run(manager.settled());

@@ -17,7 +17,7 @@ const end = offset(123_456_789);
 const identity = { stream: 1, leaderEpoch: leaderEpoch(12), brokerEpoch: brokerEpoch(123_456) };
 
 /** Creates `count` fake replicas with the given behaviour. */
-function replicas(behaviour: Partial<Replica>): Replica[] {
+function replicas(behavior: Partial<Replica>): Replica[] {
   const log = { startOffset: offset(0), endOffset: end, history: [] };
   const alike = {
     highWatermark: end,
@@ -26,7 +26,7 @@ function replicas(behaviour: Partial<Replica>): Replica[] {
   };
   return Array.from({ length: count }, (_, partition) => {
     const place = { topicId: topicId(uuid(1)), partition: partitionNumber(partition) };
-    return { ...place, ...alike, removeSubscriber() {}, ...behaviour } as unknown as Replica;
+    return { ...place, ...alike, removeSubscriber() {}, ...behavior } as unknown as Replica;
   });
 }
 

@@ -17,10 +17,10 @@ function flakyLeader(nowMs: () => number) {
   const endpoint = scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
     openedAt.push(nowMs());
     const isRejected = openedAt.length % 2 === 1;
-    const answer = isRejected
+    const result = isRejected
       ? ({ kind: 'refused', value: 'UNKNOWN_LEADER_EPOCH' } as const)
       : ({ kind: 'diverging', value: { epoch, endOffset: offset(0) } } as const);
-    send({ opened: [{ slot, stream, leaderEpoch: epoch, answer }] });
+    send({ opened: [{ slot, stream, leaderEpoch: epoch, result }] });
   });
   return { endpoint, openedAt };
 }

@@ -69,7 +69,7 @@ describe('openCertificates', () => {
     const external = { 'peer-listen': '0.0.0.0:0' };
     expect(() => open(external)).toThrow(/non-loopback peer-listen requires tls-ca/);
     expect(open({ ...external, 'insecure-listen': 'true' })).toBeDefined();
-    expect(open({ ...external, 'tls-ca': pem('authority') })?.current.authority).toBeDefined();
+    expect(open({ ...external, 'tls-ca': pem('authority') })?.current.ca).toBeDefined();
   });
 
   it('rejects a mismatched key or a malformed certificate at start-up', () => {

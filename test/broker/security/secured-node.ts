@@ -24,7 +24,7 @@ const pem = (name: string) => readFileSync(pemPath(name), 'utf8');
 function tlsOf(caller: Caller) {
   const name = caller === 'tenant' ? 'client' : 'node';
   return {
-    authority: pem('authority.pem'),
+    ca: pem('authority.pem'),
     certificate: pem(`${name}.pem`),
     key: pem(`${name}.key`),
   };
@@ -82,7 +82,7 @@ export async function startSecuredNode() {
     channels,
     connectTenant: () => connect({ brokers: [grpc], tls: tlsOf('tenant') }),
     connectKafka(caller: Caller) {
-      const { authority: ca, certificate: cert, key } = tlsOf(caller);
+      const { ca, certificate: cert, key } = tlsOf(caller);
       return KafkaTestClient.connect(grpc, { ca, cert, key });
     },
     fetch(caller: Caller, path: string, init: RequestInit = {}) {

@@ -167,7 +167,7 @@ describe('backing up truncated or corrupt data on a nearly full disk', () => {
     for (let tries = 0; tries < 2; tries++) {
       await expect(world.start()).rejects.toMatchObject({
         code: 'DISK_FULL',
-        facts: { path: '/data' },
+        details: { path: '/data' },
       });
       expect(await listKeptCopies(world)).toEqual([]);
       world.kill();

@@ -61,7 +61,7 @@ describe('Admin.events', () => {
   /** Builds a journal event from `sequence@revision`. */
   function journalEvent(subject: string) {
     const [sequence = 0, at = 0] = subject.split('@').map(Number);
-    const texts = { kind: 'leader-elected', subject, reason: '', evidence: new Map() };
+    const texts = { kind: 'leader-elected', subject, reason: '', details: new Map() };
     return { ...texts, sequence, revision: revision(at), wallMs: 0 };
   }
 

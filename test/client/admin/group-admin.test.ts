@@ -121,14 +121,15 @@ describe('GroupAdmin.reset', () => {
     const topic = cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
     const reset = () => hw.groups.reset('billing', { topic: 'orders', to: 'latest' });
-    const notes = () => Array.from(cluster.committed.values(), ({ note }) => note);
+    const committedMetadata = () =>
+      Array.from(cluster.committed.values(), ({ metadata }) => metadata);
     await cluster.run(reset());
-    expect(notes()).toEqual(['began with 1 partitions']);
+    expect(committedMetadata()).toEqual(['began with 1 partitions']);
     cluster.grow(topic, 2);
     await cluster.time.advance(10);
     await cluster.run(reset());
     // The added partition must still count as new, so that it is read from its start.
-    expect(notes()).toEqual(['began with 1 partitions', 'began with 1 partitions']);
+    expect(committedMetadata()).toEqual(['began with 1 partitions', 'began with 1 partitions']);
   });
 
   it('honours timeoutMs when the partition has no leader', async () => {

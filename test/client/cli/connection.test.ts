@@ -54,9 +54,9 @@ const path = (name: string): string =>
 const pem = (name: string): Buffer => readFileSync(path(name));
 
 /** Runs `consume` against a server that requires mutual TLS, and returns its output. */
-async function connectWith(authority: string, certificate?: string): Promise<string> {
+async function connectWith(ca: string, certificate?: string): Promise<string> {
   const serverTls = { certificate: pem('server'), key: pem('server.key') };
-  const server = new GrpcFixture({ tls: { ...serverTls, clientAuthority: pem('authority') } });
+  const server = new GrpcFixture({ tls: { ...serverTls, clientCa: pem('authority') } });
   await server.start();
   let output = '';
   const sink = {
@@ -68,7 +68,7 @@ async function connectWith(authority: string, certificate?: string): Promise<str
   };
   const environment = {
     HIGHWATER_BROKERS: `127.0.0.1:${server.port}`,
-    HIGHWATER_CLIENT_TLS_CA: authority && path(authority),
+    HIGHWATER_CLIENT_TLS_CA: ca && path(ca),
     HIGHWATER_CLIENT_TLS_CERT: certificate && path(certificate),
     HIGHWATER_CLIENT_TLS_KEY: certificate && path(`${certificate}.key`),
   };
@@ -76,7 +76,7 @@ async function connectWith(authority: string, certificate?: string): Promise<str
   const command = { name: 'consume', summary: '', ...consumeCommand };
   const code = await runCommand(command, ['orders', '--timeout', '1000'], host);
   await server.close();
-  expect(code).toBe(authority === '' ? 2 : 3);
+  expect(code).toBe(ca === '' ? 2 : 3);
   return output;
 }
 

@@ -13,7 +13,7 @@ beforeEach(async () => {
   cluster.elect(topic, 0, 2);
   warned = [];
   const warn = (text: string, { code }: { code: string }): void => {
-    if (code === 'HIGHWATER_BROKER_UNREACHED') warned.push(text);
+    if (code === 'HIGHWATER_BROKER_UNREACHABLE') warned.push(text);
   };
   const runtime = { ...cluster.clientRuntime(), warn };
   hw = await cluster.run(openClient(runtime, { brokers: ['b1:9092'] }));

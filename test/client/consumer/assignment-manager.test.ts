@@ -186,7 +186,7 @@ describe('a member that regains a partition in a later generation', () => {
       await cluster.run(producer.send({ topic: 'orders', partition: 1, value }));
     await cluster.run(producer.send({ topic: 'orders', partition: 0, value: 'own' }));
     await cluster.time.advance(1_000);
-    const commit = { topicId, topic: '', partition: partitionNumber(1), note: '' };
+    const commit = { topicId, topic: '', partition: partitionNumber(1), metadata: '' };
     const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
     cluster.committed.set(`${topicId}/1`, { ...commit, position });
     cluster.assignPartitions(2, 1, 2);

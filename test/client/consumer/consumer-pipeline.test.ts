@@ -26,7 +26,7 @@ describe('a consumer after log truncation', () => {
     await writeRecords({ cluster, hw }, 100, 120);
     await firstLoop.return?.();
     const error = await cluster.run(rejection(consumer[Symbol.asyncIterator]().next()));
-    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '20' } });
+    expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '20' } });
     expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('100');
   });
 
@@ -55,7 +55,7 @@ describe('a consumer after log truncation', () => {
       cluster.elect(topic, 0, 1);
       if (isPaused) consumer.resume();
       const error = await cluster.run(rejection(records.next()), 10_000);
-      expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+      expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '10' } });
       expect(error.message).toContain('diverged at offset 10');
       expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
     },
@@ -71,13 +71,13 @@ describe('a consumer after log truncation', () => {
     const records = consumer[Symbol.asyncIterator]();
     for (let taken = 0; taken < 30; taken++) await cluster.run(nextRecord(records));
     cluster.elect(topic, 0, 2, 1);
-    expect((await cluster.run(rejection(records.next()))).facts).toMatchObject({
+    expect((await cluster.run(rejection(records.next()))).details).toMatchObject({
       divergedAt: '20',
     });
     const second = rejection(consumer[Symbol.asyncIterator]().next());
     await cluster.time.advance(50);
     cluster.elect(topic, 0, 3, 1);
-    expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
+    expect((await cluster.run(second, 10_000)).details).toMatchObject({ divergedAt: '10' });
   });
 
   it('rewinds to the start of a lost leader epoch that a previous group member began reading', async () => {
@@ -103,7 +103,7 @@ describe('a consumer after log truncation', () => {
     cluster.elect(topic, 0, 1);
     const last = join();
     const error = await cluster.run(rejection(last[Symbol.asyncIterator]().next()));
-    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+    expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '10' } });
     expect((await cluster.run(nextRecord(last[Symbol.asyncIterator]()))).text()).toBe('10');
   });
 
@@ -125,7 +125,7 @@ describe('a consumer after log truncation', () => {
     consumer.resume();
     await cluster.time.advance(100);
     cluster.elect(topic, 0, 2, 1);
-    expect((await cluster.run(first)).facts).toMatchObject({ divergedAt: '30' });
+    expect((await cluster.run(first)).details).toMatchObject({ divergedAt: '30' });
     const second = run();
     await writeRecords({ cluster, hw }, 100, 110);
     await cluster.time.advance(100);
@@ -139,7 +139,7 @@ describe('a consumer whose position was deleted by retention', () => {
 
   /** Lets a consumer prefetch some of 30 records, then deletes the first 25. */
   async function deleteUnderConsumer(
-    startConsumer: (hw: Client, prefetchBytesMax: number) => void,
+    startConsumer: (hw: Client, maxPrefetchBytes: number) => void,
   ): Promise<void> {
     cluster = new FakeCluster(1);
     const [partition] = cluster.createTopic('orders').partitions;
@@ -162,8 +162,8 @@ describe('a consumer whose position was deleted by retention', () => {
     const held = new Promise<void>((resolve) => {
       unblock = resolve;
     });
-    await deleteUnderConsumer((hw, prefetchBytesMax) => {
-      const consumer = hw.consumer({ ...options, prefetchBytesMax, onOutOfRange: 'earliest' });
+    await deleteUnderConsumer((hw, maxPrefetchBytes) => {
+      const consumer = hw.consumer({ ...options, maxPrefetchBytes, onOutOfRange: 'earliest' });
       void consumer.run(async (record) => {
         await held;
         handled.push(Number(record.offset));
@@ -189,8 +189,8 @@ describe('a consumer whose position was deleted by retention', () => {
         handled.push(Number(record.offset));
       }
     };
-    await deleteUnderConsumer((hw, prefetchBytesMax) => {
-      handle(hw.consumer({ ...options, prefetchBytesMax })).catch((error: unknown) => {
+    await deleteUnderConsumer((hw, maxPrefetchBytes) => {
+      handle(hw.consumer({ ...options, maxPrefetchBytes })).catch((error: unknown) => {
         failure = error;
       });
     });
@@ -215,9 +215,9 @@ describe('a consumer whose position was deleted by retention', () => {
     let consumer: Consumer | undefined;
     let failed: Promise<unknown> | undefined;
     let producer: Producer | undefined;
-    await deleteUnderConsumer((hw, prefetchBytesMax) => {
+    await deleteUnderConsumer((hw, maxPrefetchBytes) => {
       producer = hw.producer();
-      consumer = hw.consumer({ ...options, prefetchBytesMax, onOutOfRange: 'latest' });
+      consumer = hw.consumer({ ...options, maxPrefetchBytes, onOutOfRange: 'latest' });
       failed = rejection(consumer.run(handle));
     });
     unblock();
@@ -242,9 +242,9 @@ describe('a consumer whose position was deleted by retention', () => {
     const clients: Client[] = [];
     const latest = { ...options, onOutOfRange: 'latest' } as const;
     let first: Consumer | undefined;
-    await deleteUnderConsumer((hw, prefetchBytesMax) => {
+    await deleteUnderConsumer((hw, maxPrefetchBytes) => {
       clients.push(hw);
-      first = hw.consumer({ ...latest, prefetchBytesMax });
+      first = hw.consumer({ ...latest, maxPrefetchBytes });
       void first.run(() => held);
     });
     unblock();

@@ -93,7 +93,7 @@ describe('Consumer errors', () => {
   it.each([
     [
       'another process takes its instance ID',
-      new HighwaterError('UNKNOWN_MEMBER', 'replaced', { facts: { replaced: 'true' } }),
+      new HighwaterError('UNKNOWN_MEMBER', 'replaced', { details: { replaced: 'true' } }),
     ],
     ['the group rejects it', new HighwaterError('PERMISSION_DENIED', 'not this group')],
   ])('the consumer fails without rejoining when %s', async (_, error) => {

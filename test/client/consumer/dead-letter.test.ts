@@ -182,7 +182,7 @@ describe('dead-lettering', () => {
       topics: ['orders'],
       from: 'earliest',
       onEvent: ({ kind }) => {
-        if (kind === 'released') released.push(clock.now());
+        if (kind === 'revoked') released.push(clock.now());
       },
     });
     let attempts = 0;

@@ -56,7 +56,7 @@ describe('closing a consumer during a coordinator outage', () => {
   });
 
   it('finishes immediately for a static member', async () => {
-    const consumer = await memberWithoutCoordinator({ instance: 'till-7' });
+    const consumer = await memberWithoutCoordinator({ instanceId: 'till-7' });
     await cluster.run(consumer.close(), 10);
   });
 

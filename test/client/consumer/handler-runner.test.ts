@@ -57,7 +57,7 @@ describe('Consumer.run', () => {
     const reported: unknown[] = [];
     void (async () => {
       for (let at = 0; at < 4; at++)
-        reported.push((await rejection(consumer.run(() => undefined))).facts['partition']);
+        reported.push((await rejection(consumer.run(() => undefined))).details['partition']);
     })();
     await cluster.time.advance(1_000);
     const denial = new HighwaterError('PERMISSION_DENIED', 'not any more');
@@ -75,7 +75,7 @@ describe('Consumer.run', () => {
       await cluster.run(producer.send({ topic: 'orders', partition, value: String(partition) }));
     const position = { offset: offset(5), leaderEpoch: leaderEpoch(0) };
     const commit = { topicId, topic: '', partition: partitionNumber(1) };
-    cluster.committed.set(`${topicId}/1`, { ...commit, position, note: '' });
+    cluster.committed.set(`${topicId}/1`, { ...commit, position, metadata: '' });
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const handled: string[] = [];
     const run = () =>

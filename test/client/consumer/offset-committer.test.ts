@@ -67,7 +67,7 @@ describe('consumer offset commits', () => {
     cluster.commitError = code;
     cluster.assignPartitions(0);
     await cluster.time.advance(35_000);
-    expect(events).toEqual(['assigned', ...failures, 'released']);
+    expect(events).toEqual(['assigned', ...failures, 'revoked']);
   });
 
   it('a failed commit during close emits commit-failed', async () => {

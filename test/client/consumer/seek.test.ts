@@ -43,7 +43,7 @@ describe('Consumer.seek', () => {
     expect(events).toEqual(['assigned']);
     end();
     await cluster.time.advance(1_000);
-    expect(events).toEqual(['assigned', 'released']);
+    expect(events).toEqual(['assigned', 'revoked']);
   });
 
   it('throws for a partition that is being revoked', async () => {

@@ -18,7 +18,7 @@ describe('BulkWriter', () => {
     await writer.write({ topic: 'orders', value: 'refused' });
     const error = await cluster.run(rejection(writer.flush()));
     expect(error).toMatchObject({ code: 'INVALID_TIMESTAMP', outcome: 'not-written' });
-    expect(error.facts).toMatchObject({ written: '1000', failed: '1' });
+    expect(error.details).toMatchObject({ written: '1000', failed: '1' });
   });
 
   it('yields to the event loop during continuous writes', async () => {
@@ -48,7 +48,7 @@ describe('BulkWriter', () => {
     for (const partition of [0, 1]) await writer.write({ topic: 'orders', partition, value: 'v' });
     const error = await cluster.run(rejection(writer.flush()));
     expect(slow?.values()).toEqual(['v']);
-    expect(error.facts).toMatchObject({ written: '0', failed: '2' });
+    expect(error.details).toMatchObject({ written: '0', failed: '2' });
     expect(error).toMatchObject({ code: 'INVALID_RECORD', outcome: 'maybe-written' });
   });
 });

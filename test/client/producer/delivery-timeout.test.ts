@@ -17,7 +17,7 @@ describe("the producer's delivery timeout", () => {
     cluster.createTopic('orders');
     const hw = await cluster.connect();
     cluster.hang(1);
-    return hw.producer({ bufferBytesMax: 25_000, deliveryTimeoutMs });
+    return hw.producer({ maxBufferBytes: 25_000, deliveryTimeoutMs });
   }
 
   it('expires records that wait for buffer memory', async () => {
@@ -66,7 +66,7 @@ describe("the producer's delivery timeout", () => {
     const topic = cluster.createTopic('orders', 2);
     for (const partition of [0, 1]) cluster.elect(topic, partition, undefined);
     const hw = await cluster.connect();
-    const producer = hw.producer({ bufferBytesMax: 25_000, deliveryTimeoutMs: 2_000 });
+    const producer = hw.producer({ maxBufferBytes: 25_000, deliveryTimeoutMs: 2_000 });
     const others = [1, 2, 3].map(() => rejection(producer.send({ ...record, partition: 0 })));
     await cluster.time.advance(1_000);
     const small = { topic: 'orders', partition: 1 };
@@ -81,7 +81,7 @@ describe("the producer's delivery timeout", () => {
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
     const hw = await cluster.connect();
-    const producer = hw.producer({ bufferBytesMax: 30_000, deliveryTimeoutMs: 8_000 });
+    const producer = hw.producer({ maxBufferBytes: 30_000, deliveryTimeoutMs: 8_000 });
     // Two acks levels make two batches that expire together. The second is still open.
     const late = [producer.send(record, { acks: 'leader' }), producer.send(record)].map(rejection);
     await cluster.time.advance(900);
@@ -172,7 +172,7 @@ describe("the producer's delivery timeout", () => {
     partition?.produceErrors.push(...Array.from({ length: 100 }, () => round).flat());
     const sent = [1, 2].map(() => rejection(producer.sendBatch([record], { atomic: true })));
     const errors = await cluster.run(Promise.all(sent), 2_500);
-    expect(errors.map(({ facts }) => facts['lastCode'])).toEqual([round[0], round[0]]);
+    expect(errors.map(({ details }) => details['lastCode'])).toEqual([round[0], round[0]]);
   });
 
   it("reports LEADER_NOT_AVAILABLE rather than the former leader's rejection", async () => {
@@ -181,8 +181,8 @@ describe("the producer's delivery timeout", () => {
     const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 });
     await cluster.run(producer.send(record));
     cluster.elect(topic, 0, undefined);
-    const { facts } = await cluster.run(rejection(producer.send(record)), 2_500);
-    expect(facts['lastCode']).toBe('LEADER_NOT_AVAILABLE');
+    const { details } = await cluster.run(rejection(producer.send(record)), 2_500);
+    expect(details['lastCode']).toBe('LEADER_NOT_AVAILABLE');
   });
 
   it('reports not-written if the partition has no leader, but maybe-written if the leader hangs', async () => {
@@ -233,12 +233,12 @@ describe('a retry in flight at the delivery timeout', () => {
     const onRetry = () => cluster.hang(1);
     const producer = await producerWithRejectingLeader({
       deliveryTimeoutMs: 2_000,
-      silenceMs: 60_000,
+      probeAfterMs: 60_000,
       onRetry,
     });
     expect(await cluster.run(rejection(producer.send(record)), 2_600)).toMatchObject({
       outcome: 'maybe-written',
-      facts: { attempts: '2', lastCode: 'NOT_ENOUGH_REPLICAS' },
+      details: { attempts: '2', lastCode: 'NOT_ENOUGH_REPLICAS' },
     });
   });
 });

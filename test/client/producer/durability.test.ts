@@ -21,7 +21,7 @@ describe('waiting for a sent record to reach a higher acks level (Receipt.reache
     if (partition !== undefined) partition.replicasStored = 2;
     await cluster.run(receipt.reached('semi-sync'));
     const late = await cluster.run(rejection(receipt.reached('all', { timeoutMs: 1_000 })), 3_000);
-    expect(late).toMatchObject({ code: 'ACK_TIMEOUT', facts: { storedBy: '1,2' } });
+    expect(late).toMatchObject({ code: 'ACK_TIMEOUT', details: { storedBy: '1,2' } });
   });
 
   it('fails with LEADERSHIP_LOST if the new leader lacks the record', async () => {
@@ -114,7 +114,7 @@ describe('waiting for all earlier sends to be durable (Producer.barrier)', () =>
     const error = await cluster.run(rejection(producer.barrier({ acks: 'all' })), 2_000);
     expect(error).toMatchObject({
       code: 'LEADERSHIP_LOST',
-      facts: { lost: 'orders/0,orders/1' },
+      details: { lost: 'orders/0,orders/1' },
     });
     const results = await cluster.run(producer.barrier({ acks: 'all' }), 2_000);
     expect(results).toMatchObject([{ partition: 2, isReached: true }]);

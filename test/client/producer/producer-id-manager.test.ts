@@ -16,7 +16,7 @@ describe('ProducerIdManager', () => {
     const hw = await cluster.connect();
     const error = await cluster.run(rejection(hw.producer().send({ topic: 'orders' })));
     expect(error).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'not-written' });
-    expect(error.facts['hint']).toContain('idempotent: false');
+    expect(error.details['hint']).toContain('idempotent: false');
     const plain = hw.producer({ idempotent: false });
     expect((await cluster.run(plain.send({ topic: 'orders', value: 'v' }))).offset).toBe(0n);
   });

@@ -118,7 +118,7 @@ describe('Producer', () => {
     for (const sent of [item, many])
       expect(await cluster.run(sent, 1)).toMatchObject({
         code: 'CANCELLED',
-        facts: { lastCode: 'DISK_FULL' },
+        details: { lastCode: 'DISK_FULL' },
       });
   });
 
@@ -173,7 +173,7 @@ describe('Producer.close', () => {
 
   it('fails records still waiting for a producer ID, metadata or buffer memory as not-written', async () => {
     cluster.hasController = false;
-    const producer = hw.producer({ bufferBytesMax: 10_000 });
+    const producer = hw.producer({ maxBufferBytes: 10_000 });
     const writer = producer.writer();
     const sends = [
       producer.send({ topic: 'unheard' }),
@@ -270,7 +270,7 @@ describe('Producer when a topic is recreated', () => {
   const record = (value: string, partition = 0) => ({ topic: 'orders', partition, value });
 
   it('sends only the records that were not yet batched to the new topic', async () => {
-    const producer = hw.producer({ idempotent: false, bufferBytesMax: 25_000 });
+    const producer = hw.producer({ idempotent: false, maxBufferBytes: 25_000 });
     await cluster.run(producer.send(record('first')));
     for (const partition of topic.partitions) partition.isAckHeld = true;
     const inFlight = rejection(producer.send(record('left')));
@@ -410,7 +410,7 @@ describe('Producer with unusual input', () => {
   it.each([
     { deliveryTimeoutMs: Infinity },
     { deliveryTimeoutMs: Infinity, requestTimeoutMs: Infinity },
-    { batchBytesTarget: Infinity },
+    { targetBatchBytes: Infinity },
   ])('still batches and writes with infinite limits: %o', async (options) => {
     const producer = await setUp(options);
     await cluster.run(Promise.all([producer.send(record), producer.send(record)]));

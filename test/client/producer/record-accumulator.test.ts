@@ -12,7 +12,7 @@ let topic: FakeTopic;
 let hw: Client;
 
 describe('producer buffer memory limit', () => {
-  const bufferBytesMax = 64 * 1024;
+  const maxBufferBytes = 64 * 1024;
 
   afterEach(() => cluster.close());
 
@@ -21,10 +21,10 @@ describe('producer buffer memory limit', () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
     const hw = await cluster.connect();
-    const producer = hw.producer({ bufferBytesMax });
+    const producer = hw.producer({ maxBufferBytes });
     const fill = () => {
       for (const partition of topic.partitions) partition.isAckHeld = true;
-      return producer.send({ topic: 'orders', value: Buffer.alloc(bufferBytesMax) });
+      return producer.send({ topic: 'orders', value: Buffer.alloc(maxBufferBytes) });
     };
     const freeMemory = (): void => {
       for (const partition of topic.partitions) partition.releaseAcks();
@@ -52,7 +52,7 @@ describe('producer buffer memory limit', () => {
   it('admits a record larger than the whole buffer', async () => {
     cluster = new FakeCluster();
     const [partition] = cluster.createTopic('orders').partitions;
-    const producer = (await cluster.connect()).producer({ bufferBytesMax: 25_000 });
+    const producer = (await cluster.connect()).producer({ maxBufferBytes: 25_000 });
     const large = { topic: 'orders', value: 'v'.repeat(30_000) };
     await cluster.run(Promise.all([producer.send(large), producer.send(large)]));
     expect(partition?.values()).toHaveLength(2);
@@ -63,7 +63,7 @@ describe('producer buffer memory limit', () => {
     for (let round = 0; round < 4; round++) {
       const filling = fill();
       await cluster.time.advance(200);
-      const wrong = { topic: 'orders', partition: 7, value: Buffer.alloc(bufferBytesMax / 2) };
+      const wrong = { topic: 'orders', partition: 7, value: Buffer.alloc(maxBufferBytes / 2) };
       const failure = rejection(producer.send(wrong));
       freeMemory();
       expect((await cluster.run(failure)).code).toBe('UNKNOWN_PARTITION');
@@ -139,7 +139,7 @@ describe('producer buffer memory limit', () => {
   it('admits a sendBatch larger than the buffer when the topic metadata is not cached', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
-    const producer = hw.producer({ bufferBytesMax });
+    const producer = hw.producer({ maxBufferBytes });
     const records = Array.from({ length: 64 }, () => ({
       topic: 'new',
       value: Buffer.alloc(4_096),
@@ -170,9 +170,9 @@ describe('producer buffer memory limit', () => {
     cluster = new FakeCluster();
     const [held] = cluster.createTopic('orders', 2).partitions;
     const hw = await cluster.connect();
-    const producer = hw.producer({ bufferBytesMax, compression: 'gzip' });
+    const producer = hw.producer({ maxBufferBytes, compression: 'gzip' });
     if (held !== undefined) held.isAckHeld = true;
-    const value = Buffer.alloc(bufferBytesMax);
+    const value = Buffer.alloc(maxBufferBytes);
     const first = producer.send({ topic: 'orders', partition: 0, value });
     await cluster.run(producer.send({ topic: 'orders', partition: 1, value: 'v' }), 1_000);
     held?.releaseAcks();
@@ -199,8 +199,8 @@ describe('producer buffer memory limit', () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
     const record = { topic: 'new', value: Buffer.alloc(1_000) };
-    const sender = hw.producer({ bufferBytesMax });
-    const writer = hw.producer({ bufferBytesMax }).writer();
+    const sender = hw.producer({ maxBufferBytes });
+    const writer = hw.producer({ maxBufferBytes }).writer();
     cluster.clientClock.after(500, () => void cluster.createTopic('new'));
     const sendAll = async (): Promise<unknown> => {
       const sent: Promise<unknown>[] = [];
@@ -224,8 +224,8 @@ describe('producer buffer memory limit', () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
-    const bufferBytesMax = 1024 * 1024;
-    const producer = hw.producer({ bufferBytesMax, closeTimeoutMs: 100 });
+    const maxBufferBytes = 1024 * 1024;
+    const producer = hw.producer({ maxBufferBytes, closeTimeoutMs: 100 });
     for (let id = 1; id <= 3; id++) cluster.hang(id);
     let overloaded = 0;
     const errors = new Set<unknown>();
@@ -240,7 +240,7 @@ describe('producer buffer memory limit', () => {
       isReady = true;
     });
     await cluster.time.advance(1_000);
-    expect(producer.bufferedBytes).toBeLessThan(bufferBytesMax + 1024 * 1024);
+    expect(producer.bufferedBytes).toBeLessThan(maxBufferBytes + 1024 * 1024);
     expect(overloaded).toBeGreaterThan(2_000);
     expect(errors.size).toBe(1);
     expect(isReady).toBe(false);
@@ -360,7 +360,7 @@ describe('a producer after max.message.bytes is lowered', () => {
   });
 
   it('fails only the records that exceed the new limit', async () => {
-    const producer = hw.producer({ bufferBytesMax: 10_000 });
+    const producer = hw.producer({ maxBufferBytes: 10_000 });
     const small = { key: 'k', value: 'v', headers: { h: Buffer.from('1') }, timestamp: 7 };
     let sends: Promise<unknown>[] = [];
     await lowerLimitAfter(() => {

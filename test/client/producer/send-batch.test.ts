@@ -151,7 +151,10 @@ describe('a large sendBatch', () => {
       { topic: 'orders', value: 'right' },
     ];
     const failed = await cluster.run(rejection(producer.sendBatch(wrong)));
-    expect(failed).toMatchObject({ code: 'INVALID_REQUEST', facts: { written: '1', failed: '1' } });
+    expect(failed).toMatchObject({
+      code: 'INVALID_REQUEST',
+      details: { written: '1', failed: '1' },
+    });
     await cluster.run(producer.flush());
     expect(stored().at(-1)).toBe('right');
     expect(stored().length).toBeLessThan(count);
@@ -166,8 +169,8 @@ describe('a large sendBatch', () => {
       },
     };
     const sent = rejection(producer.sendBatch(records.with(count - 2, throwing)));
-    const facts = { written: String(count - 1), failed: '1' };
-    expect(await cluster.run(sent)).toMatchObject({ facts });
+    const details = { written: String(count - 1), failed: '1' };
+    expect(await cluster.run(sent)).toMatchObject({ details });
     expect(stored()).toEqual(inOrder.toSpliced(count - 2, 1));
   });
 });

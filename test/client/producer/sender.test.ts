@@ -61,11 +61,11 @@ describe('producer request batching', () => {
     cluster = new FakeCluster(1);
     cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
-    const batchBytesTarget = limits.targetRpcMessageBytes / 2;
-    const producer = hw.producer({ batchBytesTarget });
+    const targetBatchBytes = limits.targetRpcMessageBytes / 2;
+    const producer = hw.producer({ targetBatchBytes });
     await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
     const beganMs = cluster.clientClock.now();
-    const value = 'v'.repeat(batchBytesTarget);
+    const value = 'v'.repeat(targetBatchBytes);
     const records = Array.from({ length: 20 }, () => ({ topic: 'orders', value }));
     await cluster.run(producer.sendBatch(records));
     expect(cluster.clientClock.now() - beganMs).toBeLessThan(maxLingerMs);

@@ -24,7 +24,7 @@ describe('fetch flow control', () => {
 
   afterEach(() => cluster.close());
 
-  it('stops fetching near prefetchBytesMax when the application stops reading', async () => {
+  it('stops fetching near maxPrefetchBytes when the application stops reading', async () => {
     cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
     const producer = hw.producer();
@@ -32,13 +32,13 @@ describe('fetch flow control', () => {
     for (let n = 0; n < 100; n++) {
       await cluster.run(producer.send({ topic: 'orders', value: Buffer.alloc(batchBytes) }));
     }
-    const prefetchBytesMax = 100_000;
-    const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
+    const maxPrefetchBytes = 100_000;
+    const reader = hw.reader({ topic: 'orders', maxPrefetchBytes });
     const iterator = reader[Symbol.asyncIterator]();
     await cluster.run(iterator.next());
     await cluster.time.advance(5_000);
-    expect(reader.bufferedBytes).toBeGreaterThan(prefetchBytesMax / 4);
-    expect(reader.bufferedBytes).toBeLessThan(prefetchBytesMax + 2 * batchBytes);
+    expect(reader.bufferedBytes).toBeGreaterThan(maxPrefetchBytes / 4);
+    expect(reader.bufferedBytes).toBeLessThan(maxPrefetchBytes + 2 * batchBytes);
     for (let n = 1; n < 100; n++) await cluster.run(iterator.next());
     await cluster.time.advance(100);
     expect(reader.bufferedBytes).toBeLessThan(2 * batchBytes);
@@ -52,15 +52,15 @@ describe('fetch flow control', () => {
     for (let n = 0; n < 40; n++) await cluster.run(producer.send(record));
     cluster.latencyMs = 10;
     cluster.hang(2);
-    const prefetchBytesMax = 100_000;
-    const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
+    const maxPrefetchBytes = 100_000;
+    const reader = hw.reader({ topic: 'orders', maxPrefetchBytes });
     const first = reader[Symbol.asyncIterator]().next();
     await cluster.time.advance(200);
     cluster.unhang(2);
     await cluster.run(first);
     // Too soon for a second grant of credit to have delivered anything.
     await cluster.time.advance(cluster.latencyMs);
-    expect(reader.bufferedBytes).toBeGreaterThan(prefetchBytesMax / 4);
+    expect(reader.bufferedBytes).toBeGreaterThan(maxPrefetchBytes / 4);
   });
 });
 
@@ -281,7 +281,7 @@ describe('Fetcher error handling', () => {
     cluster.broker(1).endFetches(new HighwaterError('CONNECTION_LOST', 'gone'));
     expect(await cluster.run(rejection(failed), 15_000)).toMatchObject({
       code: 'UNKNOWN_PARTITION',
-      facts: { topic: 'orders', partition: '0' },
+      details: { topic: 'orders', partition: '0' },
     });
   });
 

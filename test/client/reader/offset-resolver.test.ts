@@ -110,7 +110,7 @@ describe('the offset range of a reader', () => {
     const error = await cluster.run(
       rejection(readAll(hw, { topic: 'orders', from, follow: false })),
     );
-    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '0' } });
+    expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '0' } });
   });
 });
 
@@ -182,7 +182,7 @@ describe('a reader starting with an unavailable partition', () => {
     const { texts, failed } = collect(hw, { topic: 'orders', follow: false });
     expect(await cluster.run(rejection(failed), 40_000)).toMatchObject({
       code: 'LEADER_NOT_AVAILABLE',
-      facts: { topic: 'orders', partition: '1' },
+      details: { topic: 'orders', partition: '1' },
     });
     expect(texts).toEqual(numbers(0, 10));
   });

@@ -33,7 +33,7 @@ describe("a reader's truncation detection", () => {
     cluster.changed();
     const error = await cluster.run(rejection(failed), 10_000);
     expect(error).toMatchObject({ code: 'POSITION_LOST' });
-    expect(error.facts).toMatchObject({ divergedAt: '20', topic: 'orders', partition: '0' });
+    expect(error.details).toMatchObject({ divergedAt: '20', topic: 'orders', partition: '0' });
     const again = await cluster.run(readAll(hw, { topic: 'orders', follow: false }), 10_000);
     expect(again.map((record) => record.text())).toEqual(numbers(0, 20));
   });
@@ -49,12 +49,12 @@ describe("a reader's truncation detection", () => {
     );
     cluster.changed();
     const error = await cluster.run(rejection(failed), 10_000);
-    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '20' } });
+    expect(error).toMatchObject({ code: 'POSITION_LOST', details: { divergedAt: '20' } });
   });
 
   it('fails instead of waiting when the log is truncated below the requested end offset', async () => {
     const hw = await withRecords(cluster, 30);
-    const options = { topic: 'orders', session: new Session(), prefetchBytesMax: 1 };
+    const options = { topic: 'orders', session: new Session(), maxPrefetchBytes: 1 };
     const reader = hw.reader({ ...options, follow: false });
     const records = reader[Symbol.asyncIterator]();
     await cluster.run(records.next());
@@ -72,7 +72,7 @@ describe("a reader's truncation detection", () => {
     if (topic === undefined) throw new Error('the topic is missing');
     cluster.elect(topic, 0, 2);
     await writeRecords({ cluster, hw: await cluster.connect() }, 30, 40);
-    const reader = hw.reader({ topic: 'orders', follow: false, prefetchBytesMax: 1 });
+    const reader = hw.reader({ topic: 'orders', follow: false, maxPrefetchBytes: 1 });
     const records = reader[Symbol.asyncIterator]();
     await cluster.run(records.next());
     cluster.elect(topic, 0, 3, 1);

@@ -75,10 +75,11 @@ export class FakeCluster {
   /** The partition count of each ownership report from a member, in order. */
   readonly reportedOwned: number[] = [];
   /**
-   * Assigns the newest member the first `partitions` of each topic. `given` lists the generation in
+   * Assigns the newest member the first `partitions` of each topic. `assignedGenerations` lists the generation in
    * which each was assigned (default 1).
    */
-  assignPartitions: (partitions: number, ...given: readonly number[]) => void = () => undefined;
+  assignPartitions: (partitions: number, ...assignedGenerations: readonly number[]) => void = () =>
+    undefined;
   /** Fails the newest member's stream. */
   failMemberStream: (error: HighwaterError) => void = () => undefined;
   /** The groups that each broker returns from ListGroups. */
@@ -581,7 +582,7 @@ function registerGroupService(server: RpcServer, cluster: FakeCluster, id: numbe
   server.unary(groupService.listGroups, async (request) => {
     const names = cluster.listed.get(id) ?? [];
     const groups = names.map((group) => ({ group, state: 'empty', type: 'consumer', members: 0 }));
-    return { ...groupPage(groups, request), leftOut: [] };
+    return { ...groupPage(groups, request), omittedPartitions: [] };
   });
   // The coordinator hosts no replica, so it reports no high watermarks.
   server.unary(groupService.describeGroup, async ({ group }) => ({
@@ -613,19 +614,24 @@ function registerGroupService(server: RpcServer, cluster: FakeCluster, id: numbe
       if (cluster.joinError !== undefined)
         return stream.cancel(new HighwaterError(cluster.joinError, 'not now'));
       cluster.knownGenerations.push(message.value.generation);
-      const assign = (generation: number, count: number, given: readonly number[] = []): void => {
+      const assign = (
+        generation: number,
+        count: number,
+        assignedGenerations: readonly number[] = [],
+      ): void => {
         const partitions = Array.from(cluster.topics.values(), (topic) => {
           const assigned = topic.partitions.slice(0, count);
           return {
             topicId: topic.topicId,
             topic: topic.name,
             partitions: assigned.map((_, index) => partitionNumber(index)),
-            given: assigned.map((_, index) => given[index] ?? 1),
+            assignedGenerations: assigned.map((_, index) => assignedGenerations[index] ?? 1),
           };
         });
         stream.send({ message: { kind: 'assignment', value: { generation, partitions } } });
       };
-      cluster.assignPartitions = (count, ...given) => assign(2, count, given);
+      cluster.assignPartitions = (count, ...assignedGenerations) =>
+        assign(2, count, assignedGenerations);
       cluster.failMemberStream = (error) => stream.cancel(error);
       assign(1, Number.POSITIVE_INFINITY);
     },

@@ -67,18 +67,18 @@ export class FakeFetchStream {
         if (at === undefined || epoch === undefined) continue;
         const divergedAt = partition.divergedAt(at, epoch);
         if (divergedAt === undefined) continue;
-        throw new HighwaterError('POSITION_LOST', 'cut off', { facts: { divergedAt } });
+        throw new HighwaterError('POSITION_LOST', 'cut off', { details: { divergedAt } });
       }
       const start = partition.starts.get(this.#broker.id) ?? partition.start;
       const { token } = read;
       const isKept = token !== undefined && token.offset > start && token.offset <= partition.end;
       if (isKept && !partition.epochStarts.some(({ epoch }) => epoch === token.leaderEpoch))
         throw new HighwaterError('POSITION_LOST', 'replaced', {
-          facts: { divergedAt: token.offset - 1 },
+          details: { divergedAt: token.offset - 1 },
         });
       if (read.offset < start || read.offset > partition.end)
         throw new HighwaterError('OFFSET_OUT_OF_RANGE', 'not kept, or beyond', {
-          facts: { logStartOffset: start },
+          details: { logStartOffset: start },
         });
       const key = `${read.topicId}/${read.partition}`;
       this.#stop(key);
@@ -164,11 +164,11 @@ export class FakeFetchStream {
 
 /** Converts an error to its wire form. */
 export function failureOf(caught: unknown): Failure {
-  const { code, message, outcome, facts } = HighwaterError.from(caught);
+  const { code, message, outcome, details } = HighwaterError.from(caught);
   return {
     code,
     message,
     maybeWritten: outcome === 'maybe-written',
-    facts: new Map(Object.entries(facts)),
+    details: new Map(Object.entries(details)),
   };
 }

@@ -66,7 +66,7 @@ describe('MetadataPublisher', () => {
     const weight = 2 * 1024 * 1024;
     const config = new Map([['weight', 'x'.repeat(weight)]]);
     const topics = limits.maxLinkBufferBytes / weight + 1;
-    const partitions = [state([1], { leader: undefined, isr: [], roundPurpose: 'leader-lost' })];
+    const partitions = [state([1], { leader: undefined, isr: [], electionCause: 'leader-lost' })];
     for (let i = 0; i < topics; i++) {
       const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
       await log.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));

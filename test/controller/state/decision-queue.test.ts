@@ -64,7 +64,7 @@ describe('controller request queue', () => {
   it('commits a change with 200,000 records and events', async () => {
     const { stateMachine, log } = loneController();
     const stamped = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), storageStamp: 7 };
-    const event = { kind: 'broker-fenced', subject: 'broker 1', reason: '', evidence: {} } as const;
+    const event = { kind: 'broker-fenced', subject: 'broker 1', reason: '', details: {} } as const;
     const many = 200_000;
     const records = Array.from({ length: many }, () => record('brokerStamped', stamped));
     const events = Array.from({ length: many }, () => event);

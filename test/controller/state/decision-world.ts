@@ -174,8 +174,8 @@ export class DecisionWorld {
       listeners: [],
       peerHost: 'localhost',
       peerPort: 9100 + id,
-      featureMin: 1,
-      featureMax: featureLevels.featureMax,
+      minFeatureLevel: 1,
+      maxFeatureLevel: featureLevels.maxFeatureLevel,
       damaged: [],
       ...change,
     };
@@ -207,7 +207,7 @@ export class DecisionWorld {
       semiSyncReplicas: 0,
       resigns: false,
       reason: 'test',
-      evidence: new Map(),
+      details: new Map(),
       ...change,
     };
   }
@@ -330,7 +330,7 @@ export function requestTransfer(world: DecisionWorld, successor: number): void {
 /** Runs a transfer of `orders/0` up to the start of its election. */
 export function transferUntilElection(world: DecisionWorld, successor: number): void {
   requestTransfer(world, successor);
-  world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(successor) }));
+  world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(successor) }));
 }
 
 /** Brings a lagging controller to another's image in one step, as a snapshot would. */

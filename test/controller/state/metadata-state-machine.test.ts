@@ -4,10 +4,10 @@ import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import { loneController } from '../lone-controller.ts';
 
 describe('MetadataStateMachine', () => {
-  it('throws when the cluster finalises a feature level that this node does not support', () => {
+  it('throws when the cluster finalizes a feature level that this node does not support', () => {
     const { log } = loneController();
-    const level = featureLevels.featureMax + 1;
-    const raised = encodeRecords([record('featureLevelFinalised', { level })]);
+    const level = featureLevels.maxFeatureLevel + 1;
+    const raised = encodeRecords([record('featureLevelFinalized', { level })]);
     expect(() => log.propose(raised)).toThrow(`the cluster is at feature level ${level}`);
   });
 });

@@ -205,10 +205,10 @@ function proposalDraw(
     })),
     semiSync: semi ?? 'unspecified',
     semiSyncReplicas: b,
-    handedOverTo: action === 17 && b < 3 ? state?.successor : undefined,
+    transferredTo: action === 17 && b < 3 ? state?.successor : undefined,
     resigns: action === 16 && b === 0,
     reason: 'drawn',
-    evidence: new Map<string, string>(),
+    details: new Map<string, string>(),
   } as const;
   const epoch = image.brokers.get(sender)?.brokerEpoch ?? brokerEpoch(0);
   return decideAlterPartitions(image, {

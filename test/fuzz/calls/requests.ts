@@ -53,7 +53,7 @@ export function plausibleValues(
     topic_pattern: () => maybe(oneOf(random, ['t.*', '.*', '(', 'one|two'])),
     group: () => oneOf(random, groupNames),
     member: () => oneOf(random, ['', ...members]),
-    instance: () => maybe(oneOf(random, members)),
+    instanceId: () => maybe(oneOf(random, members)),
     assignor: () => null,
     claim_id: () => oneOf(random, members),
     ttl_ms: () => oneOf(random, [0, 1_000, 10_000]),

@@ -255,7 +255,7 @@ export const errorDetailsTarget: FuzzTarget = {
   name: 'error-details',
   async seeds() {
     const info = { reason: 'NOT_LEADER', domain: 'highwater' };
-    const many = Array.from({ length: 70 }, (_, index) => [`fact${index}`, 'v'] as const);
+    const many = Array.from({ length: 70 }, (_, index) => [`detail${index}`, 'v'] as const);
     return [
       encodeErrorInfo({ ...info, metadata: new Map([['leader', '3']]) }),
       encodeErrorInfo({ ...info, metadata: new Map() }),

@@ -138,14 +138,16 @@ export const requestEnvelopeTarget: FuzzTarget = {
   name: 'request-envelope',
   async seeds() {
     const head = { method: 12, callId: 7, timeoutMs: 5_000 };
-    const facts = { leader: 3, text: 'a "quoted" one' };
-    const error = new HighwaterError('NOT_LEADER', 'ask node 3', { facts });
+    const details = { leader: 3, text: 'a "quoted" one' };
+    const error = new HighwaterError('NOT_LEADER', 'ask node 3', { details });
     return [
       encodeEnvelope({ ...head, kind: envelopeKind.call }, Buffer.from('a message')),
       encodeEnvelope({ ...head, kind: envelopeKind.error }, encodeError(error)),
       encodeEnvelope(
         { ...head, kind: envelopeKind.error },
-        Buffer.from('{"code":{"toString":1},"facts":{"a":[[[1]]],"__proto__":{}},"outcome":null}'),
+        Buffer.from(
+          '{"code":{"toString":1},"details":{"a":[[[1]]],"__proto__":{}},"outcome":null}',
+        ),
       ),
     ];
   },
@@ -167,14 +169,14 @@ export const requestEnvelopeTarget: FuzzTarget = {
 interface PlainError {
   readonly code: HighwaterError['code'];
   readonly message: string;
-  readonly facts: HighwaterError['facts'];
+  readonly details: HighwaterError['details'];
   readonly outcome: HighwaterError['outcome'];
 }
 
-function plain({ code, message, facts, outcome }: HighwaterError): PlainError {
-  return { code, message: message.slice(0, 4096), facts, outcome };
+function plain({ code, message, details, outcome }: HighwaterError): PlainError {
+  return { code, message: message.slice(0, 4096), details, outcome };
 }
 
-function encodePlain({ code, message, facts, outcome }: PlainError): Buffer {
-  return encodeError(new HighwaterError(code, message, { facts, outcome }));
+function encodePlain({ code, message, details, outcome }: PlainError): Buffer {
+  return encodeError(new HighwaterError(code, message, { details, outcome }));
 }

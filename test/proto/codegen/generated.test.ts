@@ -115,7 +115,7 @@ describe('generated code', () => {
       code: 'NOT_LEADER',
       message: 'm',
       maybeWritten: false,
-      facts: new Map([['a', 'b']]),
+      details: new Map([['a', 'b']]),
     };
     const outcome: PartitionOutcome = {
       topicId: topicId('00000000-0000-4000-8000-000000000001'),
@@ -131,9 +131,9 @@ describe('generated code', () => {
   });
 
   it('throws only INVALID_REQUEST on truncated input', () => {
-    const facts = new Map([['key', 'value']]);
+    const details = new Map([['key', 'value']]);
     const whole = joined(
-      Failure.encode({ code: 'INTERNAL', message: 'text', maybeWritten: true, facts }),
+      Failure.encode({ code: 'INTERNAL', message: 'text', maybeWritten: true, details }),
     );
     for (let length = 0; length < whole.length; length++) {
       const part = whole.subarray(0, length);

@@ -5,7 +5,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { testIdentity } from './link-world.ts';
 
 const hello: Hello = {
-  identity: testIdentity(7, { featureMin: 2, featureMax: 9 }),
+  identity: testIdentity(7, { minFeatureLevel: 2, maxFeatureLevel: 9 }),
   recipient: nodeId(Number.MAX_SAFE_INTEGER),
   streamCreditBytes: 12_345,
 };

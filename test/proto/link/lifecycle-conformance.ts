@@ -76,7 +76,7 @@ export function describeLifecycle(
       ['node ID mismatch', {}, 3, 'expected node 3 at that address, but found node 2'],
       [
         'no common feature level',
-        { featureMin: 5, featureMax: 9 },
+        { minFeatureLevel: 5, maxFeatureLevel: 9 },
         2,
         'node 2 supports 5..9, but this node',
       ],

@@ -61,8 +61,8 @@ export function testIdentity(number: number, overrides: Partial<PeerIdentity> = 
     nodeId: nodeId(number),
     storageId: storageId(`50000000-0000-4000-8000-${tail}`),
     incarnationId: incarnationId(`10000000-0000-4000-8000-${tail}`),
-    featureMin: 1,
-    featureMax: 1,
+    minFeatureLevel: 1,
+    maxFeatureLevel: 1,
     ...overrides,
   };
 }

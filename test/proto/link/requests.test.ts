@@ -89,7 +89,7 @@ describe('inter-node RPC', () => {
           1,
           async () => {
             throw new HighwaterError('NOT_CONTROLLER', 'ask another', {
-              facts: { leader: 3 },
+              details: { leader: 3 },
               outcome: 'maybe-written',
             });
           },
@@ -100,7 +100,7 @@ describe('inter-node RPC', () => {
     expect(error).toMatchObject({
       code: 'NOT_CONTROLLER',
       message: 'ask another',
-      facts: { leader: '3' },
+      details: { leader: '3' },
       outcome: 'maybe-written',
     });
   });
@@ -131,8 +131,8 @@ describe('inter-node RPC', () => {
   });
 
   test('preserves the code of an error whose details are too large to send', async () => {
-    const facts = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
-    const reject = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
+    const details = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
+    const reject = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { details }));
     const requests = await connect({ calls: new Map([[1, reject]]) });
     expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
   });
@@ -192,7 +192,7 @@ describe('inter-node RPC', () => {
     const target = { to: world.unusedAddress(2), kind: 'control' } as const;
     const requests = openRequests(a.endpoint, target, {}, options);
     const error = await failure(requests.call(1, text(''), 1_000));
-    expect([error.code, error.outcome, error.facts['reason']]).toEqual([
+    expect([error.code, error.outcome, error.details['reason']]).toEqual([
       'CONNECTION_LOST',
       'not-written',
       'refused',

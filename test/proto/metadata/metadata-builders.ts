@@ -57,8 +57,8 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
     listeners: [],
     peerHost: 'localhost',
     peerPort: 9100 + id,
-    featureMin: 1,
-    featureMax: featureLevels.featureMax,
+    minFeatureLevel: 1,
+    maxFeatureLevel: featureLevels.maxFeatureLevel,
   });
 }
 
@@ -69,7 +69,7 @@ export function clusterOf(...ids: number[]): MetadataImage {
     record('clusterFormed', {
       clusterId: theCluster,
       voters: [],
-      featureLevel: featureLevels.featureMax,
+      featureLevel: featureLevels.maxFeatureLevel,
     }),
   );
   for (const id of ids) {
@@ -98,7 +98,7 @@ export function state(replicas: number[], change: Partial<PartitionState> = {}):
     formerReplicas: [],
     suspects: [],
     unconfirmed: [],
-    roundPurpose: 'unspecified',
+    electionCause: 'unspecified',
     ...change,
   };
 }

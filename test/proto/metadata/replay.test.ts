@@ -27,13 +27,13 @@ const changed = (change: object) =>
     state: state([1, 2, 3], { ...next, ...change }),
   });
 const opened = (change: object) =>
-  record('roundOpened', {
+  record('electionStarted', {
     topicId: theTopic,
     state: state([1, 2, 3], {
       ...next,
       leader: undefined,
       leaderEpoch: leaderEpoch(2),
-      roundPurpose: 'leader-lost',
+      electionCause: 'leader-lost',
       ...change,
     }),
   });
@@ -90,7 +90,7 @@ describe('metadata replay', () => {
     ['both added and removed', { adding: nodes(3), removing: nodes(3), isr: nodes(1, 2) }],
     ['all replicas are removed', { removing: nodes(1, 2, 3) }],
     ['already the leader', { successor: nodeId(1) }],
-    ['purpose', { roundPurpose: 'planned' }],
+    ['purpose', { electionCause: 'planned' }],
     ['only an election may set the unclean epoch', { uncleanEpoch: leaderEpoch(1) }],
     ['not a registered broker', { replicas: nodes(1, 2, 9), isr: nodes(1, 2) }],
     ['0 replicas', { replicas: [], isr: [] }],
@@ -152,17 +152,17 @@ describe('metadata replay', () => {
   });
 
   it('copies a stored response so that it does not retain its source buffer', () => {
-    const answer = Buffer.alloc(8_192, 7).subarray(0, 2);
-    const done = record('requestDone', { requestId: 'r', answer, revision: revision(0) });
-    const kept = after(three, done).requests.byId.get('r')?.answer;
-    expect([kept, kept?.buffer.byteLength]).toEqual([answer, 2]);
+    const response = Buffer.alloc(8_192, 7).subarray(0, 2);
+    const done = record('requestDone', { requestId: 'r', response, revision: revision(0) });
+    const kept = after(three, done).requests.byId.get('r')?.response;
+    expect([kept, kept?.buffer.byteLength]).toEqual([response, 2]);
   });
 
   it('rejects a repeated request ID until it is evicted from the deduplication window', () => {
     const done = (n: number) =>
       record('requestDone', {
         requestId: `r${n}`,
-        answer: Buffer.of(n & 255),
+        response: Buffer.of(n & 255),
         revision: revision(0),
       });
     const image = after(three, done(1));

@@ -7,16 +7,16 @@ describe('conversion between errors and failures', () => {
     ['NOT_LEADER', 'maybe-written'],
     ['ACK_TIMEOUT', 'not-written'],
   ] as const)('keeps %s as %s, which is not the default of that code', (code, outcome) => {
-    const facts = { leader: '2' };
-    const failure = errorToFailure(new HighwaterError(code, 'text', { outcome, facts }));
-    expect(failureToError(failure)).toMatchObject({ code, message: 'text', outcome, facts });
+    const details = { leader: '2' };
+    const failure = errorToFailure(new HighwaterError(code, 'text', { outcome, details }));
+    expect(failureToError(failure)).toMatchObject({ code, message: 'text', outcome, details });
   });
 
   it('turns an unknown code into INTERNAL and keeps the code as a fact', () => {
     expect(failureToError({ ...createFailure('NOT_LEADER'), code: 'NEWER' })).toMatchObject({
       code: 'INTERNAL',
       outcome: 'not-written',
-      facts: { code: 'NEWER' },
+      details: { code: 'NEWER' },
     });
   });
 });

@@ -71,7 +71,7 @@ describe('BatchBuilder', () => {
 
   it('fills a batch without exceeding maxBytes', () => {
     for (let maxBytes = 70; maxBytes < 200; maxBytes++) {
-      const builder = new BatchBuilder({ maxBytes: maxBytes });
+      const builder = new BatchBuilder({ maxBytes });
       while (builder.append(0, 'k', 'value'));
       expect(builder.byteLength).toBeLessThanOrEqual(maxBytes);
       expect(builder.byteLength).toBeGreaterThan(maxBytes - 14);

@@ -43,7 +43,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       fixture = createFixture();
       fixture.server.unary(echo, async () => {
         throw new HighwaterError('NOT_LEADER', 'ask 3', {
-          facts: { leader: 3 },
+          details: { leader: 3 },
           outcome: 'maybe-written',
         });
       });
@@ -52,7 +52,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
       expect(error).toMatchObject({
         code: 'NOT_LEADER',
         message: 'ask 3',
-        facts: { leader: '3' },
+        details: { leader: '3' },
         outcome: 'maybe-written',
       });
     });
@@ -297,10 +297,10 @@ function describeStreams(name: string, createFixture: () => RpcFixture): void {
 
     it("pass the server's cancellation error to the client", async () => {
       const { client, probe, server } = await openChat((fixture = createFixture()));
-      server.stream.cancel(new HighwaterError('STALE_GENERATION', 'g 4', { facts: { g: 4 } }));
+      server.stream.cancel(new HighwaterError('STALE_GENERATION', 'g 4', { details: { g: 4 } }));
       expect(await fixture.settled(client.closed)).toMatchObject({
         code: 'STALE_GENERATION',
-        facts: { g: '4' },
+        details: { g: '4' },
       });
       expect(await fixture.settled(probe.closed)).toMatchObject({ code: 'STALE_GENERATION' });
     });

@@ -20,15 +20,15 @@ describe('gRPC status conversion', () => {
           { maxKeys: 5 },
         ),
         fc.constantFrom('not-written' as const, 'maybe-written' as const),
-        (code, message, facts, outcome) => {
-          const error = new HighwaterError(code, message, { facts, outcome });
+        (code, message, details, outcome) => {
+          const error = new HighwaterError(code, message, { details, outcome });
           const received = statusToError(errorToStatus(error), true);
           expect([received.code, received.message, received.outcome]).toEqual([
             code,
             message,
             outcome,
           ]);
-          expect({ ...received.facts }).toEqual({ ...error.facts });
+          expect({ ...received.details }).toEqual({ ...error.details });
         },
       ),
     );
@@ -67,7 +67,7 @@ describe('gRPC status conversion', () => {
       expect(statusToError({ code, message: 'm', details }, true)).toMatchObject({
         code: known,
         outcome,
-        facts: { code: 'LATER', quota: '7' },
+        details: { code: 'LATER', quota: '7' },
       });
     },
   );
@@ -75,7 +75,7 @@ describe('gRPC status conversion', () => {
   it('truncates non-ASCII text to fit the common 8 KiB header limit', () => {
     const text = '日'.repeat(2_000);
     const { message, details } = errorToStatus(
-      new HighwaterError('INVALID_CONFIG', text, { facts: { value: text } }),
+      new HighwaterError('INVALID_CONFIG', text, { details: { value: text } }),
     );
     expect(message.startsWith('日'.repeat(300))).toBe(true);
     expect(message.endsWith('日…')).toBe(true);
@@ -85,7 +85,7 @@ describe('gRPC status conversion', () => {
 
   it('ignores corrupt details without throwing', () => {
     const whole = errorToStatus(
-      new HighwaterError('NOT_LEADER', 'm', { facts: { leader: 3 } }),
+      new HighwaterError('NOT_LEADER', 'm', { details: { leader: 3 } }),
     ).details;
     fc.assert(
       fc.property(

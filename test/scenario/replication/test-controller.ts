@@ -349,8 +349,8 @@ class ProductionController {
   fence(node: NodeId): boolean {
     const broker = this.image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') return false;
-    const why = { fences: this.#maintenance.fences, reason: 'session expired' };
-    const { records, events } = decideFence(this.image, broker, why);
+    const reason = { fences: this.#maintenance.fences, reason: 'session expired' };
+    const { records, events } = decideFence(this.image, broker, reason);
     this.#commit({ kind: 'decided', records, events, response: undefined });
     return true;
   }
@@ -384,8 +384,8 @@ class ProductionController {
       listeners: [],
       peerHost: 'localhost',
       peerPort: 9_100,
-      featureMin: 1,
-      featureMax: featureLevels.featureMax,
+      minFeatureLevel: 1,
+      maxFeatureLevel: featureLevels.maxFeatureLevel,
       damaged: [],
     };
     this.#commit(decideRegistration(this.image, request, 'gone'));
@@ -463,7 +463,7 @@ class ProductionController {
       semiSyncReplicas: 0,
       resigns: false,
       reason: '',
-      evidence: new Map(),
+      details: new Map(),
       ...change,
     };
     const request = { nodeId, brokerEpoch: epoch, partitions: [proposal] };

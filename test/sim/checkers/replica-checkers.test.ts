@@ -68,7 +68,7 @@ const fullIsr = {
   leaderEpoch: leaderEpoch(1),
   isr: nodes(1, 2, 3),
   elr: nodes(),
-  roundPurpose: 'unspecified' as const,
+  electionCause: 'unspecified' as const,
 };
 
 describe('simulation check that leaders wait for the whole ISR', () => {

@@ -32,7 +32,7 @@ export class SingleLeaderChecker implements ReplicaChecker {
 /** A partition's committed state in the newest metadata image. */
 export type CommittedPartition = Pick<
   PartitionState,
-  'leader' | 'leaderEpoch' | 'isr' | 'elr' | 'roundPurpose'
+  'leader' | 'leaderEpoch' | 'isr' | 'elr' | 'electionCause'
 > &
   Partial<Pick<PartitionState, 'uncleanEpoch' | 'unconfirmed'>>;
 
@@ -114,7 +114,7 @@ export class CandidateChecker implements ReplicaChecker {
     const committed = this.#partitions(partitionKey);
     // After quorum recovery the ISR and ELR are known to be stale, so the election polls all
     // replicas.
-    if (committed === undefined || committed.roundPurpose === 'operator') return;
+    if (committed === undefined || committed.electionCause === 'operator') return;
     if (this.#losses.isImpending(partitionKey, committed.uncleanEpoch)) return;
     for (const member of [...committed.isr, ...committed.elr]) {
       if (committed.unconfirmed?.includes(member) === true) continue;

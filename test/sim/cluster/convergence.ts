@@ -66,7 +66,7 @@ export async function converge(
   await expectWithin(
     cluster,
     'the controller logs that an election is blocked',
-    () => !hasHalted() || world.reached.has('round-waiting'),
+    () => !hasHalted() || world.reached.has('election-waiting'),
   );
   if (hasHalted()) {
     world.reach(halted);

@@ -120,15 +120,15 @@ function dumpState(cluster: SimCluster): string[] {
   const lines: string[] = [];
   for (const { topic, state } of cluster.partitions()) {
     const { leader, leaderEpoch, isr, elr, suspects, semiSyncMembers, successor } = state;
-    const facts = { leader, leaderEpoch, isr, elr, suspects, semiSyncMembers, successor };
-    lines.push(`${topic.name}/${state.partition} ${JSON.stringify(facts)}`);
+    const details = { leader, leaderEpoch, isr, elr, suspects, semiSyncMembers, successor };
+    lines.push(`${topic.name}/${state.partition} ${JSON.stringify(details)}`);
   }
   for (const node of cluster.nodes) {
     lines.push(`n${node.id} ${node.state} ${node.running?.broker?.readiness().join('; ')}`);
     for (const { topicId, partition, state } of node.running?.broker?.replicas() ?? []) {
       const { role, log, watermark, verifiedEpoch, metadata } = state;
-      const facts = { role: role.kind, epoch: metadata?.leaderEpoch, verifiedEpoch, watermark };
-      lines.push(`  ${topicId}/${partition} ${JSON.stringify({ ...facts, log })}`);
+      const details = { role: role.kind, epoch: metadata?.leaderEpoch, verifiedEpoch, watermark };
+      lines.push(`  ${topicId}/${partition} ${JSON.stringify({ ...details, log })}`);
     }
   }
   return lines;

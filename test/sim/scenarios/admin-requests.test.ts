@@ -49,7 +49,12 @@ describe('requests cancelled while no controller is reachable', () => {
     expect(topicNamed(cluster.image, 't')).toBeUndefined();
   });
 
-  const target = { topicId: noTopicId, topic: 'unknown', partition: partitionNumber(0), note: '' };
+  const target = {
+    topicId: noTopicId,
+    topic: 'unknown',
+    partition: partitionNumber(0),
+    metadata: '',
+  };
   const commit = { group: 'g', member: '', generation: 0, offsets: [target] };
   const metadataRequest = { topics: [], minRevision: revision(0), linearizable: true };
 

@@ -56,7 +56,7 @@ describe('an offset commit while the groups topic has lost its followers', () =>
     for (const node of followers) node.kill();
     const target = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
     const position = { offset: offset(7), leaderEpoch: leaderEpoch(1) };
-    const offsets = [{ ...target, position, note: '' }];
+    const offsets = [{ ...target, position, metadata: '' }];
     const commit = { group: 'g', member: '', generation: 0, offsets };
     const response = channel
       .unary(groupService.commitOffsets, commit, options)
@@ -148,7 +148,7 @@ describe('a group request that arrives after its own retry', () => {
 });
 
 describe('a deposed coordinator that only clients can reach', () => {
-  const options = { group: 'g', topics: ['t'], instance: 'i', from: 'earliest' } as const;
+  const options = { group: 'g', topics: ['t'], instanceId: 'i', from: 'earliest' } as const;
 
   /** Isolates the coordinator while it remembers one static member, which has closed. */
   async function withDeposed() {
@@ -206,7 +206,7 @@ describe('an unclean election of the groups topic', () => {
     const [survivor, ...lost] = cluster.brokers;
     if (survivor === undefined) throw new Error('expected three brokers');
     await run(client.admin.createTopic({ name: 't', assignment: [[survivor.id]] }));
-    const join = () => client.consumer({ group: 'g', topics: ['t'], instance: 'i' });
+    const join = () => client.consumer({ group: 'g', topics: ['t'], instanceId: 'i' });
     const first = join();
     void first.run(() => undefined);
     await time.runUntil(() => first.assignment.length > 0, 10_000);
@@ -231,7 +231,7 @@ describe('an unclean election of the groups topic', () => {
     await run(client.producer().send({ topic: 't', value: 'v' }));
     expect((await run(next)).text()).toBe('v');
     await time.advance(20_000);
-    expect((await run(client.groups.describe('g'))).members).toMatchObject([{ instance: 'i' }]);
+    expect((await run(client.groups.describe('g'))).members).toMatchObject([{ instanceId: 'i' }]);
   });
 });
 

@@ -49,11 +49,11 @@ describe('node metrics', () => {
     const silentAfter = async (change: () => void) => {
       change();
       await world.time.advance(8_000);
-      return metric(active, 'voters_silent');
+      return metric(active, 'voters_unresponsive');
     };
     expect(await silentAfter(() => other.kill())).toBe(1);
     expect(await silentAfter(() => other.start())).toBe(0);
-    expect(await metric(other, 'voters_silent')).toBe(0);
+    expect(await metric(other, 'voters_unresponsive')).toBe(0);
     other.kill();
     other.loseDisk();
     expect(await silentAfter(() => other.start())).toBe(1);
@@ -155,10 +155,12 @@ describe('node metrics', () => {
     const written = ((await metric(leader, 'produced_bytes_total')) ?? 0) - before;
     expect(written).toBeGreaterThan(5_310);
     expect([await lag(3), await lag(4)]).toEqual([written, 0]);
-    expect(await metric(leader, 'queue_bytes{stage="followers"}')).toBe(written);
+    expect(await metric(leader, 'buffered_bytes{stage="followers"}')).toBe(written);
     follower.resume();
     await time.advance(100);
-    expect([await lag(3), await metric(leader, 'queue_bytes{stage="followers"}')]).toEqual([0, 0]);
+    expect([await lag(3), await metric(leader, 'buffered_bytes{stage="followers"}')]).toEqual([
+      0, 0,
+    ]);
   });
 
   it('a retried record is counted once', async () => {
@@ -185,9 +187,9 @@ describe('node metrics', () => {
     leader.slowDown(200);
     const sending = send(5_000);
     await time.advance(50);
-    expect(await metric(leader, 'queue_bytes{stage="store"}')).toBeGreaterThan(5_000);
+    expect(await metric(leader, 'buffered_bytes{stage="store"}')).toBeGreaterThan(5_000);
     await time.complete(sending, 30_000);
-    expect(await metric(leader, 'queue_bytes{stage="store"}')).toBe(0);
+    expect(await metric(leader, 'buffered_bytes{stage="store"}')).toBe(0);
   });
 
   it('request latency is recorded by method, including rejected requests', async () => {
@@ -197,8 +199,11 @@ describe('node metrics', () => {
     let [count, sum] = [0, 0];
     for (const node of cluster.brokers) {
       count +=
-        (await metric(node, 'request_seconds_count{method="AdminService/CreateTopic"}')) ?? 0;
-      sum += (await metric(node, 'request_seconds_sum{method="AdminService/CreateTopic"}')) ?? 0;
+        (await metric(node, 'request_duration_seconds_count{method="AdminService/CreateTopic"}')) ??
+        0;
+      sum +=
+        (await metric(node, 'request_duration_seconds_sum{method="AdminService/CreateTopic"}')) ??
+        0;
     }
     expect(count).toBe(2);
     // Each request took a round trip to the controller.
@@ -240,7 +245,7 @@ describe('partition gauges without current metadata', () => {
       await world.time.complete(change, 30_000);
       await world.time.advance(5_000);
       const values = [];
-      for (const name of ['ready', 'in_touch_with_controllers', 'partitions_offline'])
+      for (const name of ['ready', 'controller_quorum_reachable', 'partitions_offline'])
         values.push(await metric(node, name));
       return values;
     };

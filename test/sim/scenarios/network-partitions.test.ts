@@ -230,7 +230,7 @@ describe('an active controller that voters reach but brokers do not', () => {
     for (const broker of brokers) network.cutBoth(nodeId(broker), former);
     const transfers = async () => {
       const events = [];
-      for await (const event of client.admin.events({ kind: 'controller-cut-off' }))
+      for await (const event of client.admin.events({ kind: 'controller-unreachable' }))
         events.push(event);
       return events;
     };
@@ -246,7 +246,7 @@ describe('an active controller that voters reach but brokers do not', () => {
       await time.advance(40_000);
       expect(cluster.isFullyReplicated).toBe(true);
       expect(await transfers()).toMatchObject([
-        { subject: `controller ${former}`, evidence: { brokers: brokers.join(',') } },
+        { subject: `controller ${former}`, details: { brokers: brokers.join(',') } },
       ]);
     },
   );

@@ -51,7 +51,7 @@ describe('a long-poll fetch from a replica that becomes unavailable', () => {
     await time.complete(admin.alterTopic('t', { 'min.insync.replicas': 1 }), 30_000);
     await time.complete(admin.reassign({ topic: 't', partition: 0 }, [3]), 30_000);
     const error = await failure();
-    expect([error?.code, error?.facts.get('leader')]).toEqual(['NOT_LEADER', '3']);
+    expect([error?.code, error?.details.get('leader')]).toEqual(['NOT_LEADER', '3']);
   });
 
   it('fails with SHUTTING_DOWN when the node stops', async () => {
@@ -77,13 +77,13 @@ describe('a follower that receives a leader-only request', () => {
     await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 2]] }), 30_000);
     await time.advance(200);
     const channel = cluster.clientRuntime('w').connector.connect(follower, 'control');
-    return { time, channel, facts: { leader: '3', leaderEpoch: '1', address: leader } };
+    return { time, channel, details: { leader: '3', leaderEpoch: '1', address: leader } };
   }
 
   it.each(['leader', 'linearizable'] as const)(
     'names the leader when rejecting a fetch at level %s',
     async (level) => {
-      const { time, channel, facts } = await atFollower();
+      const { time, channel, details } = await atFollower();
       const partitions = [{ ...target, offset: offset(0), maxBytes: 0 }];
       const request = { partitions, maxWaitMs: 0, minBytes: 0, maxBytes: 0, level };
       const response = await time.complete(
@@ -92,18 +92,18 @@ describe('a follower that receives a leader-only request', () => {
       );
       const failure = response.partitions[0]?.failure;
       expect(failure?.code).toBe('NOT_LEADER');
-      expect(Object.fromEntries(failure?.facts ?? [])).toMatchObject(facts);
+      expect(Object.fromEntries(failure?.details ?? [])).toMatchObject(details);
     },
   );
 
   it('names the leader when rejecting AwaitStored', async () => {
-    const { time, channel, facts } = await atFollower();
+    const { time, channel, details } = await atFollower();
     const written = { ...target, leaderEpoch: leaderEpoch(1), endOffset: offset(1) };
     const request = { ...written, acks: 'all', replicas: 0, timeoutMs: 0 } as const;
     const response = channel.unary(produceService.awaitStored, request, options);
     await expect(time.complete(response, 5_000)).rejects.toMatchObject({
       code: 'NOT_LEADER',
-      facts,
+      details,
     });
   });
 });

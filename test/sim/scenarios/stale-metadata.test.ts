@@ -105,7 +105,7 @@ describe('a restarted broker that has no metadata yet', () => {
     const failure = await run(rejection(client.admin.describeCluster({ timeoutMs: 3_000 })));
     expect(failure).toMatchObject({
       code: 'CONTROLLER_NOT_AVAILABLE',
-      facts: { unregistered: 'true' },
+      details: { unregistered: 'true' },
     });
     cluster.node(1)?.start();
     expect(await run(client.admin.describeCluster())).toMatchObject({ partitions: 1 });

@@ -120,7 +120,7 @@ describe('a read with an end offset from the log end or beyond after an unclean 
       for (const onOutOfRange of ['fail', 'latest'] as const)
         await expect(read({ from, level, onOutOfRange })).rejects.toMatchObject({
           code: 'POSITION_LOST',
-          facts: { divergedAt: '2' },
+          details: { divergedAt: '2' },
         });
   });
 
@@ -141,7 +141,7 @@ describe('a read with an end offset from the log end or beyond after an unclean 
         code: 'POSITION_LOST',
         message:
           't/0: The log was truncated and no longer contains this position. The log diverged at offset 2.',
-        facts: { topic: 't', partition: '0', divergedAt: '2' },
+        details: { topic: 't', partition: '0', divergedAt: '2' },
       });
       expect(await read({ from: { offset: 2n, leaderEpoch: 1 } })).toBe(0);
     },

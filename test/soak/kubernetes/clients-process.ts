@@ -30,7 +30,7 @@ for (const mapping of process.env['PUBLISHED_PORTS']?.split(',').filter(Boolean)
 
 const hw = await connect({
   brokers: [broker],
-  ...(user !== undefined && { user, password, tls: { authority: ca } }),
+  ...(user !== undefined && { user, password, tls: { ca } }),
 });
 await hw.admin.createTopic({ name: topic, partitions: partitions.length, replicationFactor: 3 });
 const producer = hw.producer();

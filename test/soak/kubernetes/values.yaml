@@ -2,8 +2,8 @@
 replicas: 4
 settings:
   memory-bytes: 134217728
-  dashboard: "on"
-  dashboard-read-only: true
+  console: "on"
+  console-read-only: true
 auth:
   usersSecretName: users
   tokensSecretName: tokens

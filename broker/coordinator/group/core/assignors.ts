@@ -26,7 +26,7 @@ export interface Candidate {
    * The static member ID, which keeps the sort position stable across restarts. Empty for a dynamic
    * member.
    */
-  readonly instance: string;
+  readonly instanceId: string;
   /** The subscribed topics, sorted by name. */
   readonly topics: readonly AssignableTopic[];
   /** The member's previous target assignment. */
@@ -46,8 +46,8 @@ export function assign(assignor: AssignorName, candidates: readonly Candidate[])
   return assignor === 'range' ? assignRange(ordered) : assignUniform(ordered);
 }
 
-function sortKey({ instance, member }: Candidate): string {
-  return instance === '' ? member : instance;
+function sortKey({ instanceId, member }: Candidate): string {
+  return instanceId === '' ? member : instanceId;
 }
 
 /**

@@ -39,7 +39,7 @@ export interface ClassicJoin extends Omit<ClassicMember, 'assignment'> {
 /** The sender of a request, and the generation that it believes to be current. */
 export interface ClassicSender {
   readonly member: string;
-  readonly instance?: string | undefined;
+  readonly instanceId?: string | undefined;
   readonly generation: number;
 }
 
@@ -77,7 +77,7 @@ export function classicHead(group: GroupState): ClassicHead {
 export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided | Rejection {
   const { protocolType, isNew, ...fields } = join;
   const previous = isNew
-    ? findStaticMember(group.classicMembers, join.instance)
+    ? findStaticMember(group.classicMembers, join.instanceId)
     : identify(group.classicMembers, join);
   if (previous !== undefined && 'code' in previous) return previous;
   const others = [...group.classicMembers.values()].filter((other) => other !== previous);
@@ -88,7 +88,7 @@ export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided
   if (rejection !== undefined) return rejection;
   const member = {
     ...fields,
-    instance: previous?.instance ?? join.instance,
+    instanceId: previous?.instanceId ?? join.instanceId,
     assignment: previous?.assignment ?? noBytes,
   };
   const head = classicHead(group);
@@ -217,7 +217,7 @@ export function phaseTimeoutMs(group: GroupState): number {
 export function lateMembers(group: GroupState, arrived: Arrived): string[] {
   const keepsStatic = classicHead(group).phase === 'joining';
   return [...group.classicMembers.values()]
-    .filter(({ member, instance }) => !arrived.has(member) && !(keepsStatic && instance !== ''))
+    .filter(({ member, instanceId }) => !arrived.has(member) && !(keepsStatic && instanceId !== ''))
     .map(({ member }) => member);
 }
 
@@ -283,10 +283,10 @@ function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
 
 function metadataBytes(
   group: string,
-  { member, instance, clientId, protocols }: Omit<ClassicMember, 'assignment'>,
+  { member, instanceId, clientId, protocols }: Omit<ClassicMember, 'assignment'>,
 ): number {
   let bytes =
-    overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instance, clientId]));
+    overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instanceId, clientId]));
   for (const { name, metadata } of protocols)
     bytes += overheadBytes.protocol + Buffer.byteLength(name) + metadata.length;
   return bytes;

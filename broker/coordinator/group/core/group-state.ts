@@ -53,8 +53,8 @@ export interface PendingOffsets {
 export interface Member {
   readonly member: string;
   /** The static member ID (Kafka's `group.instance.id`). Empty for a dynamic member. */
-  readonly instance: string;
-  readonly clientHost: string;
+  readonly instanceId: string;
+  readonly clientId: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
   /** Partitions that were assigned to the member and that it has not released yet. */
@@ -74,7 +74,7 @@ export interface PollingState {
   readonly isAway: boolean;
   /** How long the member may take to release revoked partitions. */
   readonly rebalanceTimeoutMs: number;
-  readonly remoteHost: string;
+  readonly clientHost: string;
 }
 
 /** A classic group waits for all members to join, then for its leader's assignment. */
@@ -91,9 +91,9 @@ export interface ClassicHead {
 }
 
 /** A member of Kafka's classic protocol. Its metadata and assignment are opaque. */
-export interface ClassicMember extends Pick<Member, 'member' | 'instance' | 'sessionTimeoutMs'> {
+export interface ClassicMember extends Pick<Member, 'member' | 'instanceId' | 'sessionTimeoutMs'> {
   readonly clientId: string;
-  readonly remoteHost: string;
+  readonly clientHost: string;
   /** How long the member may take to rejoin once a rebalance has begun. */
   readonly rebalanceTimeoutMs: number;
   /** In order of preference. */
@@ -104,7 +104,7 @@ export interface ClassicMember extends Pick<Member, 'member' | 'instance' | 'ses
 
 /** A worker of a queue. Its assignment is not stored, because it is not exclusive. */
 export interface ShareMember
-  extends Pick<ClassicMember, 'member' | 'clientId' | 'remoteHost' | 'sessionTimeoutMs'> {
+  extends Pick<ClassicMember, 'member' | 'clientId' | 'clientHost' | 'sessionTimeoutMs'> {
   /** Distinct names, in sorted order. */
   readonly topics: readonly string[];
 }
@@ -126,7 +126,7 @@ export interface Subscriber {
 
 export interface Ownership {
   /** The generation that assigned the partition. Commits from earlier generations are rejected. */
-  readonly given: number;
+  readonly assignedGeneration: number;
   /** The generation that asked the member to release the partition, if any. */
   readonly revoked: number | undefined;
 }
@@ -136,7 +136,7 @@ export interface OffsetRecord {
   readonly offset: Offset;
   /** Leader epoch of the record before `offset`, used to detect truncation (rule B6.8). */
   readonly leaderEpoch: LeaderEpoch;
-  readonly note: string;
+  readonly metadata: string;
   readonly committedAtMs: number;
 }
 
@@ -268,12 +268,12 @@ export function memberCount(group: GroupState): number {
   return group.members.size + group.classicMembers.size + group.shareMembers.size;
 }
 
-export function findStaticMember<Found extends Pick<Member, 'instance'>>(
+export function findStaticMember<Found extends Pick<Member, 'instanceId'>>(
   members: ReadonlyMap<string, Found>,
-  instance: string,
+  instanceId: string,
 ): Found | undefined {
-  if (instance === '') return undefined;
-  for (const member of members.values()) if (member.instance === instance) return member;
+  if (instanceId === '') return undefined;
+  for (const member of members.values()) if (member.instanceId === instanceId) return member;
   return undefined;
 }
 

@@ -2,7 +2,11 @@
  * Membership decisions: join, leave, session expiry and partition release. Each returns the records
  * to write. Members are sent their new assignments once those records are committed.
  */
-import { type ErrorCode, type ErrorFacts, HighwaterError } from '../../../../proto/model/errors.ts';
+import {
+  type ErrorCode,
+  type ErrorDetails,
+  HighwaterError,
+} from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { isAssignor } from './assignors.ts';
 import {
@@ -34,7 +38,7 @@ export interface Rejection {
   readonly kind: 'rejected';
   readonly code: ErrorCode;
   readonly message: string;
-  readonly facts?: ErrorFacts;
+  readonly details?: ErrorDetails;
 }
 
 /** Records to commit atomically and in order. Empty if nothing changes. */
@@ -45,8 +49,8 @@ export interface Decided {
 
 export interface JoinRequest {
   readonly member: string;
-  readonly instance: string;
-  readonly clientHost: string;
+  readonly instanceId: string;
+  readonly clientId: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
   /** Only honoured for the first member. Empty keeps the group's assignor, uniform by default. */
@@ -92,7 +96,7 @@ export const memberReplaced: Rejection = {
   kind: 'rejected',
   code: 'UNKNOWN_MEMBER',
   message: 'this member was replaced by another process with the same instance ID',
-  facts: { replaced: true },
+  details: { replaced: true },
 };
 
 export const unknownMember = rejected(
@@ -139,7 +143,7 @@ export function decideJoin(
   const group = isBehind ? { ...current, generation: request.generation } : current;
   const draft = createDraft(group);
   const known = group.members.get(request.member);
-  const previous = known ?? findStaticMember(group.members, request.instance);
+  const previous = known ?? findStaticMember(group.members, request.instanceId);
   if (known !== undefined && !isBehind && isUnchanged(known, request)) return decided([]);
   // The joiner is a former member, and its instance was taken over while it was disconnected.
   if (known === undefined && previous !== undefined && request.generation > 0) {
@@ -149,8 +153,8 @@ export function decideJoin(
   if (previous !== undefined) draft.members.delete(previous.member);
   const member: Member = {
     member: request.member,
-    instance: request.instance,
-    clientHost: request.clientHost,
+    instanceId: request.instanceId,
+    clientId: request.clientId,
     subscription: request.subscription,
     sessionTimeoutMs: request.sessionTimeoutMs,
     held: inheritPartitions(group, previous, request.member),
@@ -224,8 +228,8 @@ export function decideRebalance(group: GroupState, catalog: TopicCatalog): Decid
 /** The partitions that a member may consume now, each with the generation that assigned it. */
 export function currentAssignment(member: Member): Map<PartitionKey, number> {
   const partitions = new Map<PartitionKey, number>();
-  for (const [key, { given, revoked }] of member.held)
-    if (revoked === undefined) partitions.set(key, given);
+  for (const [key, { assignedGeneration, revoked }] of member.held)
+    if (revoked === undefined) partitions.set(key, assignedGeneration);
   return partitions;
 }
 
@@ -237,13 +241,16 @@ export function checkGroupType(group: GroupState, type: GroupType): Rejection | 
 }
 
 /** Finds the sender of a Kafka request, unless it was removed or its instance was taken over. */
-export function identify<Found extends Pick<Member, 'member' | 'instance'>>(
+export function identify<Found extends Pick<Member, 'member' | 'instanceId'>>(
   members: ReadonlyMap<string, Found>,
-  { member, instance = '' }: { readonly member: string; readonly instance?: string | undefined },
+  {
+    member,
+    instanceId = '',
+  }: { readonly member: string; readonly instanceId?: string | undefined },
 ): Found | Rejection {
   const found = members.get(member);
-  if (found !== undefined && (instance === '' || instance === found.instance)) return found;
-  return findStaticMember(members, instance) === undefined ? unknownMember : instanceFenced;
+  if (found !== undefined && (instanceId === '' || instanceId === found.instanceId)) return found;
+  return findStaticMember(members, instanceId) === undefined ? unknownMember : instanceFenced;
 }
 
 function validateJoin(group: GroupState, request: JoinRequest): string | undefined {
@@ -263,10 +270,10 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
   const known = group.members.get(request.member);
   if (
     known &&
-    known.instance !== request.instance &&
-    findStaticMember(group.members, request.instance)
+    known.instanceId !== request.instanceId &&
+    findStaticMember(group.members, request.instanceId)
   )
-    return `instance ID ${JSON.stringify(request.instance)} is in use by another member`;
+    return `instance ID ${JSON.stringify(request.instanceId)} is in use by another member`;
   if (known === undefined && group.members.size >= maxMembers)
     return `the group has reached the limit of ${maxMembers} members`;
   if (groupNameBytes(group, request) > maxNameBytes)
@@ -293,11 +300,11 @@ function groupNameBytes(group: GroupState, request: JoinRequest): number {
 
 function memberNameBytes({
   member,
-  instance,
-  clientHost,
+  instanceId,
+  clientId,
   subscription,
 }: Member | JoinRequest): number {
-  const names = [member, instance, clientHost, subscription.pattern, ...subscription.topics];
+  const names = [member, instanceId, clientId, subscription.pattern, ...subscription.topics];
   if (subscription.subscriber !== undefined) names.push(JSON.stringify(subscription.subscriber));
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
@@ -328,10 +335,10 @@ function inheritPartitions(
 ): ReadonlyMap<PartitionKey, Ownership> {
   if (previous === undefined) return new Map();
   if (previous.member === member) return previous.held;
-  const given = group.generation + 1;
+  const assignedGeneration = group.generation + 1;
   const held = new Map<PartitionKey, Ownership>();
   for (const [key, { revoked }] of previous.held)
-    if (revoked === undefined) held.set(key, { given, revoked });
+    if (revoked === undefined) held.set(key, { assignedGeneration, revoked });
   return held;
 }
 
@@ -341,8 +348,8 @@ function isUnchanged(known: Member, request: JoinRequest): boolean {
     known.sessionTimeoutMs === request.sessionTimeoutMs &&
     known.polling?.rebalanceTimeoutMs === request.polling?.rebalanceTimeoutMs &&
     known.polling?.isAway === request.polling?.isAway &&
-    known.instance === request.instance &&
-    known.clientHost === request.clientHost
+    known.instanceId === request.instanceId &&
+    known.clientId === request.clientId
   );
 }
 
@@ -362,6 +369,6 @@ export function rejected(code: ErrorCode, message: string): Rejection {
   return { kind: 'rejected', code, message };
 }
 
-export function toError({ code, message, facts = {} }: Rejection): HighwaterError {
-  return new HighwaterError(code, message, { facts });
+export function toError({ code, message, details = {} }: Rejection): HighwaterError {
+  return new HighwaterError(code, message, { details });
 }

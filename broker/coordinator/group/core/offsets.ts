@@ -20,7 +20,7 @@ export interface Commit {
   /** Empty for a commit from outside the group, such as an offset reset. */
   readonly member: string;
   /** The static member ID, if a Kafka client sent one. */
-  readonly instance?: string | undefined;
+  readonly instanceId?: string | undefined;
   /** The group's generation as the member knows it. For a KIP-848 member, its member epoch. */
   readonly generation: number;
   /** The producer of the transaction that the offsets belong to. Its epoch fences them too. */
@@ -49,10 +49,10 @@ export function decideCommit(group: GroupState, commit: Commit): CommitDecision 
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
   commit.offsets.forEach(
-    ({ partition, offset, leaderEpoch, note, committedAtMs, isRemoval }, index) => {
+    ({ partition, offset, leaderEpoch, metadata, committedAtMs, isRemoval }, index) => {
       if (errors[index] !== undefined) return;
       const key = { group: group.group, partition };
-      const value = { offset, leaderEpoch, note, committedAtMs };
+      const value = { offset, leaderEpoch, metadata, committedAtMs };
       records.set(
         partition,
         isRemoval ? { kind: 'offset-removed', ...key } : { kind: 'offset', ...key, offset: value },
@@ -137,7 +137,7 @@ function commitFence(
   const { polling } = member;
   return (partition) => {
     const held = member.held.get(partition);
-    const isStale = held === undefined || commit.generation < held.given;
+    const isStale = held === undefined || commit.generation < held.assignedGeneration;
     if (polling === undefined) return isStale ? 'STALE_GENERATION' : undefined;
     const isValid =
       commit.generation < polling.epoch ? !isStale : commit.generation === polling.epoch;

@@ -30,11 +30,11 @@ import { createDraft, reassignReleased, type TopicCatalog } from './reconcile.ts
 /** A heartbeat. A field is undefined if it has not changed since the previous one. */
 export interface Poll {
   readonly member: string;
-  readonly instance: string;
+  readonly instanceId: string;
   /** The member's epoch, or one of `pollEpochs`. */
   readonly epoch: number;
   readonly clientId: string;
-  readonly remoteHost: string;
+  readonly clientHost: string;
   readonly rebalanceTimeoutMs?: number | undefined;
   readonly topics?: readonly string[] | undefined;
   readonly pattern?: string | undefined;
@@ -87,12 +87,12 @@ function checkFirstPoll(group: GroupState, poll: Poll): Rejection | undefined {
       'INVALID_REQUEST',
       'the first heartbeat must have a rebalance timeout, and topic names or a pattern',
     );
-  const holder = findStaticMember(group.members, poll.instance);
+  const holder = findStaticMember(group.members, poll.instanceId);
   if (holder === undefined || holder.member === poll.member || holder.polling?.isAway)
     return undefined;
   return rejected(
     'UNRELEASED_INSTANCE_ID',
-    `instance ID "${poll.instance}" belongs to member "${holder.member}" until it leaves or times out`,
+    `instance ID "${poll.instanceId}" belongs to member "${holder.member}" until it leaves or times out`,
   );
 }
 
@@ -107,8 +107,8 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
   const { topics, pattern, subscriber } = isAway && previous ? previous : poll;
   return {
     member: poll.member,
-    instance: known?.instance ?? poll.instance,
-    clientHost: poll.clientId,
+    instanceId: known?.instanceId ?? poll.instanceId,
+    clientId: poll.clientId,
     subscription: {
       topics: topics ?? previous?.topics ?? [],
       pattern: pattern ?? previous?.pattern ?? '',
@@ -122,7 +122,7 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
       previousEpoch: known?.polling?.previousEpoch ?? 0,
       isAway,
       rebalanceTimeoutMs: poll.rebalanceTimeoutMs ?? known?.polling?.rebalanceTimeoutMs ?? 0,
-      remoteHost: poll.remoteHost,
+      clientHost: poll.clientHost,
     },
   };
 }
@@ -135,10 +135,10 @@ export function decideProgress(group: GroupState, poll: Poll): Decided {
   const ownsNothing = poll.epoch <= pollEpochs.join;
   const released: PartitionKey[] = [];
   let hasGained = false;
-  for (const [key, { given, revoked }] of member.held) {
-    hasGained ||= given > epoch;
+  for (const [key, { assignedGeneration, revoked }] of member.held) {
+    hasGained ||= assignedGeneration > epoch;
     if (revoked === undefined) continue;
-    const mayOwn = !ownsNothing && given <= epoch && (poll.owned?.has(key) ?? true);
+    const mayOwn = !ownsNothing && assignedGeneration <= epoch && (poll.owned?.has(key) ?? true);
     if (mayOwn) return decided([]);
     released.push(key);
   }
@@ -173,9 +173,9 @@ export function pollStatus(
 ): PollStatus {
   const assigned: PartitionKey[] = [];
   let releaseWithinMs: number | undefined;
-  for (const [key, { given, revoked }] of held) {
+  for (const [key, { assignedGeneration, revoked }] of held) {
     if (revoked !== undefined) releaseWithinMs = rebalanceTimeoutMs;
-    else if (given <= epoch) assigned.push(key);
+    else if (assignedGeneration <= epoch) assigned.push(key);
   }
   const intervalMs = assigned.length < target.size ? intervalsMs.waiting : intervalsMs.settled;
   return { epoch, assigned, releaseWithinMs, intervalMs };

@@ -80,7 +80,7 @@ export function awaitsPatterns({ members }: Draft, catalog: TopicCatalog): boole
 function computeTargets(draft: Draft, catalog: TopicCatalog): void {
   const candidates = Array.from(draft.members.values(), (member) => ({
     member: member.member,
-    instance: member.instance,
+    instanceId: member.instanceId,
     topics: catalog.resolve(member.subscription),
     target: member.target,
   }));
@@ -99,7 +99,10 @@ function revokeUnwanted(draft: Draft, generation: number): void {
       const isWanted = member.target.has(key);
       if (isWanted === (ownership.revoked === undefined)) continue;
       held ??= new Map(member.held);
-      held.set(key, { given: ownership.given, revoked: isWanted ? undefined : generation });
+      held.set(key, {
+        assignedGeneration: ownership.assignedGeneration,
+        revoked: isWanted ? undefined : generation,
+      });
     }
     if (held !== undefined) draft.members.set(name, { ...member, held });
   }
@@ -137,7 +140,7 @@ function assignUnheld(
       capacity--;
       taken.add(key);
       held ??= new Map(member.held);
-      held.set(key, { given: generation, revoked: undefined });
+      held.set(key, { assignedGeneration: generation, revoked: undefined });
     }
     if (held !== undefined) draft.members.set(name, { ...member, held });
   }

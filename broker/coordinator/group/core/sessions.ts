@@ -30,14 +30,14 @@ const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
 
 /** When the session expires unless another message arrives. */
 export function sessionEndsAt(
-  member: { readonly instance?: string; readonly sessionTimeoutMs: number },
+  member: { readonly instanceId?: string; readonly sessionTimeoutMs: number },
   session: Session,
 ): number {
   const end = Math.min(
     session.lastSeenMs + member.sessionTimeoutMs,
     session.releaseByMs ?? Number.POSITIVE_INFINITY,
   );
-  if (session.disconnectedMs === undefined || member.instance) return end;
+  if (session.disconnectedMs === undefined || member.instanceId) return end;
   if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
   return Math.min(end, session.disconnectedMs + reconnectGraceMs);
 }

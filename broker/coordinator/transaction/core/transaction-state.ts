@@ -51,7 +51,7 @@ export interface TransactionState {
   /** The identity that wrote the current or last transaction. */
   readonly writer: ProducerIdentity;
   /** The producer instance that owns the ID. Empty for Kafka clients. */
-  readonly instance: string;
+  readonly instanceId: string;
   readonly timeoutMs: number;
   /** Counts transactions, to tell apart those that share an epoch. */
   readonly number: number;

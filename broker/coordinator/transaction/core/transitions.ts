@@ -42,7 +42,7 @@ export interface InitRequest {
   readonly timeoutMs: number;
   /** Set by a running producer that recovers from a failure (KIP-360). */
   readonly current?: ProducerIdentity | undefined;
-  readonly instance: string;
+  readonly instanceId: string;
 }
 
 export interface EnlistRequest extends ProducerIdentity {
@@ -76,11 +76,11 @@ export function decideInit(
   request: InitRequest,
   context: TransitionContext,
 ): Transition {
-  const { current, instance, timeoutMs } = request;
+  const { current, instanceId, timeoutMs } = request;
   if (state !== undefined) {
     const isRetry =
       current === undefined
-        ? instance !== '' && instance === state.instance
+        ? instanceId !== '' && instanceId === state.instanceId
         : isSameProducer(state.previous, current);
     if (isRetry) return resume(state, context);
     if (current !== undefined && !isCurrent(state, current, context))
@@ -94,7 +94,7 @@ export function decideInit(
     phase: state?.phase === 'open' ? 'aborting' : 'empty',
     producer,
     previous: current,
-    instance,
+    instanceId,
     timeoutMs,
     updatedAtMs: context.wallMs,
   });

@@ -159,7 +159,7 @@ async function updateFeatures(
   // To Kafka, level 0 disables a feature. To the controller, it would select the highest level.
   if (update.maxVersionLevel < 1)
     return kafkaError('INVALID_UPDATE_VERSION', `${featureName} cannot be disabled`);
-  await admin.apply(context, 'finaliseFeatures', {
+  await admin.apply(context, 'finalizeFeatures', {
     level: update.maxVersionLevel,
     validateOnly,
   });

@@ -122,14 +122,14 @@ export function brokerConfigEntries(
     {
       name: 'default.replication.factor',
       value: String(replicationFactor),
-      meaning: 'Replicas of a topic that is created without a replication factor.',
+      description: 'Replicas of a topic that is created without a replication factor.',
     },
     {
       name: 'num.partitions',
       value: '1',
-      meaning: 'Partitions of a topic that is created without a count.',
+      description: 'Partitions of a topic that is created without a count.',
     },
-    { name: 'delete.topic.enable', value: 'true', meaning: 'Topics can be deleted.' },
+    { name: 'delete.topic.enable', value: 'true', description: 'Topics can be deleted.' },
   ].map((setting) => ({ ...setting, isDefault: true }));
   const startup = config.settings.flatMap((setting) => [
     setting,
@@ -153,7 +153,7 @@ function dynamicEntries({ own, shared }: Pick<BrokerConfig, 'own' | 'shared'>): 
   });
 }
 
-function readOnlyEntry({ name, value, isDefault, meaning }: SettingDescription): ConfigEntry {
+function readOnlyEntry({ name, value, isDefault, description }: SettingDescription): ConfigEntry {
   const source = isDefault ? sources.default : sources.startup;
   return {
     name,
@@ -162,7 +162,7 @@ function readOnlyEntry({ name, value, isDefault, meaning }: SettingDescription):
     configSource: source,
     synonyms: [{ name, value, source }],
     configType: configTypes.string,
-    documentation: meaning,
+    documentation: description,
   };
 }
 

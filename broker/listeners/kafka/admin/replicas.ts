@@ -105,7 +105,7 @@ async function electLeaders(
       const isIneligible =
         error.code === 'INELIGIBLE_REPLICA' ||
         error.code === 'LEADER_NOT_AVAILABLE' ||
-        'intent' in error.facts;
+        'intent' in error.details;
       return isIneligible ? kafkaError(unavailable, error.message) : clusterError(error);
     },
   });

@@ -80,11 +80,11 @@ function toShareGroup(groupId: string, members: readonly AssignedShareMember[]):
     groupEpoch: epochs.joined,
     assignmentEpoch: epochs.joined,
     assignorName: 'simple',
-    members: members.map(({ member, clientId, remoteHost, topics, assigned }) => ({
+    members: members.map(({ member, clientId, clientHost, topics, assigned }) => ({
       memberId: member,
       memberEpoch: epochs.joined,
       clientId,
-      clientHost: `/${remoteHost}`,
+      clientHost: `/${clientHost}`,
       subscribedTopicNames: topics,
       assignment: {
         topicPartitions: assigned.map((entry) => ({ ...entry, topicName: entry.topic })),

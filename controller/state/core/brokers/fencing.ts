@@ -112,7 +112,7 @@ interface FencingStep {
 interface FenceOptions {
   readonly fences: FencesState;
   readonly reason: string;
-  readonly evidence?: EventDraft['evidence'];
+  readonly details?: EventDraft['details'];
 }
 
 /**
@@ -122,7 +122,7 @@ interface FenceOptions {
 export function fence(
   image: MetadataImage,
   { nodeId, brokerEpoch, state }: BrokerImage,
-  { fences, reason, evidence }: FenceOptions,
+  { fences, reason, details }: FenceOptions,
 ): FencingStep {
   const { batchSize } = fences;
   const cached = state === 'stopping' ? takeCachedBatch(fences, image, nodeId) : [];
@@ -138,7 +138,7 @@ export function fence(
     kind: isFenced ? 'broker-fenced' : 'broker-stopping',
     subject: `broker ${nodeId}`,
     reason,
-    evidence: { brokerEpoch, leaderships, inSync: remaining.length, ...evidence },
+    details: { brokerEpoch, leaderships, inSync: remaining.length, ...details },
   };
   return { records, events: [event], isFenced };
 }

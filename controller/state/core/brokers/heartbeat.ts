@@ -68,12 +68,12 @@ export function decideHeartbeat(
     nextStorageStamp,
   });
   const unfence = (reason: string): Outcome<HeartbeatResult> => {
-    const evidence = { brokerEpoch, revision: request.revision };
+    const details = { brokerEpoch, revision: request.revision };
     return decided(
       { ...result(false), wasFenced: true },
       [record('brokerUnfenced', incarnation)],
       [
-        { kind: 'broker-unfenced', subject, reason, evidence },
+        { kind: 'broker-unfenced', subject, reason, details },
         ...sharedAddressEvents(image, broker),
       ],
     );
@@ -106,7 +106,7 @@ export function decideHeartbeat(
     return decided(
       result(false),
       [record('brokerStopping', incarnation)],
-      [{ ...event, evidence: { leaders: image.hosting.get(nodeId)?.leaders ?? 0 } } as EventDraft],
+      [{ ...event, details: { leaders: image.hosting.get(nodeId)?.leaders ?? 0 } } as EventDraft],
     );
   }
   // Accept any higher stamp: after a quorum recovery, the broker can be several stamps ahead.
@@ -150,10 +150,10 @@ function sharedAddressEvents(image: MetadataImage, broker: BrokerImage): EventDr
   if (other === undefined) return [];
   return [
     {
-      kind: 'address-shared',
+      kind: 'duplicate-address',
       subject: `broker ${broker.nodeId}`,
       reason: `broker ${other.nodeId} advertises the same address, so clients can reach only one of them; give each broker its own advertised-listen`,
-      evidence: { address, other: other.nodeId },
+      details: { address, other: other.nodeId },
     },
   ];
 }

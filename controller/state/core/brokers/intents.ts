@@ -60,12 +60,12 @@ export function decideIntent(
   if (broker.intent === intent || isDrained) return decided(progress);
   const rejection = intent === 'remove' ? validateRemoval(image, nodeId) : undefined;
   if (rejection !== undefined) return rejection;
-  const evidence = { before: broker.intent, intent, ...progress };
+  const details = { before: broker.intent, intent, ...progress };
   const event = {
     kind: 'broker-intent-changed',
     subject: `broker ${nodeId}`,
     reason: 'requested by an operator',
-    evidence,
+    details,
   } as const;
   const records = [record('brokerIntentChanged', { nodeId, intent })];
   const events: EventDraft[] = [event];
@@ -108,7 +108,7 @@ export function decideRemovals(
     if (!image.hosting.has(nodeId)) {
       records.push(record('brokerRemoved', { nodeId }));
       const reason = 'the broker has no replicas left';
-      events.push({ kind: 'broker-removed', subject: `broker ${nodeId}`, reason, evidence: {} });
+      events.push({ kind: 'broker-removed', subject: `broker ${nodeId}`, reason, details: {} });
       continue;
     }
     // Reassignments without a leader, or to a full disk, may never finish. They have separate

@@ -43,8 +43,8 @@ export interface Registration {
   readonly listeners: readonly NamedAddress[];
   readonly peerHost: string;
   readonly peerPort: number;
-  readonly featureMin: number;
-  readonly featureMax: number;
+  readonly minFeatureLevel: number;
+  readonly maxFeatureLevel: number;
   readonly damaged: readonly TopicIdPartition[];
 }
 
@@ -72,7 +72,8 @@ export function decideRegistration(
   const storage = before === undefined ? 'known' : assessStorage(before, request);
   const trustOf = assessLogs(request, storage);
   const { records, counts } = releasePartitions(partitionsOn(image, nodeId), nodeId, trustOf);
-  const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
+  const { rack, host, port, peerHost, peerPort, minFeatureLevel, maxFeatureLevel, storageId } =
+    request;
   records.push(
     record('brokerRegistered', {
       nodeId,
@@ -87,15 +88,15 @@ export function decideRegistration(
       listeners: request.listeners,
       peerHost,
       peerPort,
-      featureMin,
-      featureMax,
+      minFeatureLevel,
+      maxFeatureLevel,
     }),
   );
   const event = {
     kind: 'broker-registered',
     subject: `broker ${nodeId}`,
     reason: before === undefined ? 'first registration' : restartReasons[storage],
-    evidence: { ...counts, damaged: request.damaged.length, cleanStop: String(request.cleanStop) },
+    details: { ...counts, damaged: request.damaged.length, cleanStop: String(request.cleanStop) },
   } as const;
   const lost = lostVoterEvent(image, request, storage);
   return decided(
@@ -124,7 +125,7 @@ function lostVoterEvent(
       voter.storageId === storageId
         ? `its data directory was restored from an older copy; restart it with an empty one, then run "highwater cluster replace ${nodeId}"`
         : `its data directory was replaced, so it cannot vote; run "highwater cluster replace ${nodeId}"`,
-    evidence: { votedWith: voter.storageId, storageId },
+    details: { voterStorageId: voter.storageId, storageId },
   };
 }
 
@@ -177,12 +178,12 @@ function storageBaseline(
 }
 
 function validateRequest(image: MetadataImage, request: Registration): Rejection | undefined {
-  const { featureMin, featureMax, host, peerHost, rack } = request;
-  if (image.featureLevel < featureMin || image.featureLevel > featureMax) {
+  const { minFeatureLevel, maxFeatureLevel, host, peerHost, rack } = request;
+  if (image.featureLevel < minFeatureLevel || image.featureLevel > maxFeatureLevel) {
     return rejected(
       'UNSUPPORTED_VERSION',
-      `broker ${request.nodeId} supports feature levels ${featureMin} to ${featureMax}, but the cluster is at level ${image.featureLevel}`,
-      { featureMin, featureMax, featureLevel: image.featureLevel },
+      `broker ${request.nodeId} supports feature levels ${minFeatureLevel} to ${maxFeatureLevel}, but the cluster is at level ${image.featureLevel}`,
+      { minFeatureLevel, maxFeatureLevel, featureLevel: image.featureLevel },
     );
   }
   for (const port of [request.port, request.peerPort]) {

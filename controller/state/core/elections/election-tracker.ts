@@ -270,7 +270,7 @@ export function buildElectionInput(
     unconfirmed: partition.unconfirmed,
     reports,
     decidableSinceMs: election.decidableSinceMs,
-    ...(partition.roundPurpose === 'operator'
+    ...(partition.electionCause === 'operator'
       ? recoveryInput({ topic, partition }, reports)
       : { reachable: live, graceMs, hasStaleSets: false, mayLackHolders: false }),
     uncleanEpoch: partition.uncleanEpoch,
@@ -418,7 +418,7 @@ export function electedState(
     // An unclean winner's log defines the partition, so it is no longer suspect.
     suspects: isUnclean ? without(partition.suspects, [leader]) : partition.suspects,
     uncleanEpoch: isUnclean ? partition.leaderEpoch : partition.uncleanEpoch,
-    roundPurpose: 'unspecified',
+    electionCause: 'unspecified',
     successor: undefined,
   });
 }
@@ -430,16 +430,16 @@ function electionEvent(
   nowMs: number,
 ): EventDraft {
   const { partition } = hosted;
-  const { successor, roundPurpose } = partition;
+  const { successor, electionCause } = partition;
   const isPassedOver = successor !== undefined && successor !== verdict.leader;
   return {
     kind: verdict.isUnclean ? 'unclean-election' : 'leader-elected',
     subject: formatPartition(hosted),
-    reason: isPassedOver ? failedTransferReason(election, successor) : roundPurpose,
-    evidence: {
+    reason: isPassedOver ? failedTransferReason(election, successor) : electionCause,
+    details: {
       leader: verdict.leader,
       leaderEpoch: partition.leaderEpoch,
-      answers: formatReports(election),
+      reports: formatReports(election),
       isr: verdict.isr.join(','),
       elr: verdict.elr.join(','),
       elapsedMs: nowMs - election.openedMs,
@@ -463,10 +463,10 @@ function waitingEvent(
   if (election.loggedWaitingFor === waitingFor) return undefined;
   election.loggedWaitingFor = waitingFor;
   return {
-    kind: 'round-waiting',
+    kind: 'election-waiting',
     subject: formatPartition(hosted),
     reason: waitingReason(hosted.partition, verdict),
-    evidence: { waitingFor, answers: formatReports(election), leaderEpoch: election.leaderEpoch },
+    details: { waitingFor, reports: formatReports(election), leaderEpoch: election.leaderEpoch },
   };
 }
 

@@ -43,16 +43,16 @@ interface LossPreview {
   readonly verifiedEpoch: number;
   readonly storedEnd: number;
   /** Relative to the best report. Records held only by absent replicas cannot be counted. */
-  readonly recordsLostAtLeast: number;
+  readonly minRecordsLost: number;
   readonly suspect: boolean;
-  readonly why: string;
+  readonly reason: string;
 }
 
 interface ElectLeaderResult {
   /** Empty if the partition has a leader. */
   readonly candidates: readonly LossPreview[];
   /** In a dry run on a partition with a leader: why leadership cannot be transferred. */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
 }
 
 const noLoss: ElectLeaderResult = { candidates: [] };
@@ -143,18 +143,22 @@ function decideTransfer(
   const wanted = request.leader ?? (request.unclean ? undefined : partition.replicas[0]);
   if (wanted === undefined || (wanted === leader && successor === undefined))
     return decided(noLoss);
-  const hindrance = transferBlocker(image, hosted, wanted);
-  if (request.dryRun) return decided({ ...noLoss, hindrance });
+  const blockedReason = transferBlocker(image, hosted, wanted);
+  if (request.dryRun) return decided({ ...noLoss, blockedReason });
   const subject = `${formatPartition(hosted)}: broker ${wanted}`;
   const { intent } = image.brokers.get(wanted) ?? {};
   // Clients retry INELIGIBLE_REPLICA, but a drain or removal does not end by itself.
   if (intent === 'drain' || intent === 'remove') {
-    const text = `${subject} ${hindrance}${intent === 'drain' ? '; undo that first' : ''}`;
+    const text = `${subject} ${blockedReason}${intent === 'drain' ? '; undo that first' : ''}`;
     return rejected('INVALID_REQUEST', text, { nodeId: wanted, intent });
   }
-  if (hindrance !== undefined || !partition.isr.includes(wanted)) {
-    const facts = { nodeId: wanted, isr: partition.isr.join(',') };
-    return rejected('INELIGIBLE_REPLICA', `${subject} ${hindrance ?? 'is not in sync'}`, facts);
+  if (blockedReason !== undefined || !partition.isr.includes(wanted)) {
+    const details = { nodeId: wanted, isr: partition.isr.join(',') };
+    return rejected(
+      'INELIGIBLE_REPLICA',
+      `${subject} ${blockedReason ?? 'is not in sync'}`,
+      details,
+    );
   }
   if (successor === wanted) return decided(noLoss);
   if (wanted === leader && successor !== undefined) {
@@ -192,11 +196,11 @@ function decideUncleanElection(
   const report = reports.find(({ nodeId }) => nodeId === wanted);
   if (report === undefined) {
     const reported = reports.map(({ nodeId }) => nodeId).join(',');
-    const why =
+    const reason =
       reports.length === 0
         ? 'no replica has reported its log; start at least one of its brokers'
         : `broker ${wanted} has not reported its log; available candidates: ${reported}`;
-    return rejected('INELIGIBLE_REPLICA', `${subject}: ${why}`, { answered: reported });
+    return rejected('INELIGIBLE_REPLICA', `${subject}: ${reason}`, { reported });
   }
   const { nodeId: leader, brokerEpoch } = report;
   const state = electedState(hosted, {
@@ -208,11 +212,11 @@ function decideUncleanElection(
     semiSyncMembers: [],
     isUnclean: true,
   });
-  const lost = preview.find(({ nodeId }) => nodeId === leader)?.recordsLostAtLeast ?? 0;
-  const evidence = {
+  const lost = preview.find(({ nodeId }) => nodeId === leader)?.minRecordsLost ?? 0;
+  const details = {
     leader,
     leaderEpoch: election.leaderEpoch,
-    recordsLostAtLeast: lost,
+    minRecordsLost: lost,
     storedEnd: report.storedEnd,
     isr: partition.isr.join(','),
     elr: partition.elr.join(','),
@@ -222,7 +226,7 @@ function decideUncleanElection(
     kind: 'unclean-election',
     subject,
     reason: 'an operator accepted the data loss',
-    evidence,
+    details,
   } as const;
   const elected = record('partitionElected', { topicId: topic.topicId, state });
   return decided({ candidates: preview }, [elected], [event]);
@@ -234,16 +238,18 @@ function previewLoss(hosted: HostedPartition, reports: readonly ElectionReport[]
   return reports.map((report) => {
     const { nodeId, verifiedEpoch, storedEnd, isSuspect } = report;
     const suspect = isSuspect || partition.suspects.includes(nodeId);
-    const why = suspect ? 'its storage may have lost data' : describeCandidate(partition, nodeId);
-    const recordsLostAtLeast = countMissingRecords(report, best ?? report);
-    return { nodeId, verifiedEpoch, storedEnd, recordsLostAtLeast, suspect, why };
+    const reason = suspect
+      ? 'its storage may have lost data'
+      : describeCandidate(partition, nodeId);
+    const minRecordsLost = countMissingRecords(report, best ?? report);
+    return { nodeId, verifiedEpoch, storedEnd, minRecordsLost, suspect, reason };
   });
 }
 
 function describeCandidate(partition: PartitionState, node: NodeId): string {
-  const { isr, elr, roundPurpose, semiSyncMembers } = partition;
+  const { isr, elr, electionCause, semiSyncMembers } = partition;
   // After a quorum recovery, the recorded ISR and ELR may be wrong in either direction.
-  if (roundPurpose === 'operator') return 'its ISR membership is unknown after a quorum recovery';
+  if (electionCause === 'operator') return 'its ISR membership is unknown after a quorum recovery';
   if (!isr.includes(node) && !elr.includes(node)) return 'is not in the ISR or ELR';
   if (partition.unconfirmed.includes(node))
     return 'restarted uncleanly and may have lost the end of its log';

@@ -51,11 +51,11 @@ export function decideTransferTimeouts(
       transfer.isOverdue = true;
       continue;
     }
-    const evidence = { successor: transfer.successor, afterMs: nowMs - sinceMs };
+    const details = { successor: transfer.successor, afterMs: nowMs - sinceMs };
     const { state, event } = clearSuccessor(
       { topic, partition },
       'the leadership transfer timed out',
-      evidence,
+      details,
     );
     records.push(partitionChangedRecord(topicId, state));
     events.push(event);
@@ -180,10 +180,15 @@ export function startTransfer(
   reason: string,
 ): { readonly record: MetadataRecord; readonly event: EventDraft } {
   const { topic, partition } = hosted;
-  const evidence = { leader: partition.leader ?? 'none', successor };
+  const details = { leader: partition.leader ?? 'none', successor };
   return {
     record: partitionChangedRecord(topic.topicId, nextState(topic, partition, { successor })),
-    event: { kind: 'hand-over-asked', subject: formatPartition(hosted), reason, evidence },
+    event: {
+      kind: 'leadership-transfer-started',
+      subject: formatPartition(hosted),
+      reason,
+      details,
+    },
   };
 }
 
@@ -210,11 +215,16 @@ export function cancelTransfer(
 function clearSuccessor(
   hosted: HostedPartition,
   reason: string,
-  evidence: EventDraft['evidence'],
+  details: EventDraft['details'],
 ): { readonly state: PartitionState; readonly event: EventDraft } {
   return {
     state: nextState(hosted.topic, hosted.partition, { successor: undefined }),
-    event: { kind: 'hand-over-cancelled', subject: formatPartition(hosted), reason, evidence },
+    event: {
+      kind: 'leadership-transfer-cancelled',
+      subject: formatPartition(hosted),
+      reason,
+      details,
+    },
   };
 }
 

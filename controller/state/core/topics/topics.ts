@@ -92,7 +92,7 @@ export function decideCreateTopic(
     kind: 'topic-created',
     subject: name,
     reason: 'admin request',
-    evidence: {
+    details: {
       topicId,
       ...shape,
       settings: formatSettings(config),
@@ -116,12 +116,12 @@ export function decideDeleteTopic(
       'UNKNOWN_TOPIC',
       `topic "${name}" has ID ${topicId}, but the request expected ${expectedId}; it may have been deleted and recreated`,
     );
-  const evidence = { topicId, partitions: topic.partitions.size };
+  const details = { topicId, partitions: topic.partitions.size };
   const event = {
     kind: 'topic-deleted',
     subject: name,
     reason: 'admin request',
-    evidence,
+    details,
   } as const;
   return decided(undefined, [record('topicDeleted', { topicId })], [event]);
 }
@@ -165,12 +165,12 @@ export function decideAddPartitions(
     aboveLostHistory(image, newPartition(image, topic, current + i, replicas)),
   );
   const { topicId } = topic;
-  const evidence = { from: current, to: request.total };
+  const details = { from: current, to: request.total };
   const event = {
     kind: 'partitions-added',
     subject: request.name,
     reason: 'admin request',
-    evidence,
+    details,
   } as const;
   return decided(undefined, [record('partitionsAdded', { topicId, partitions })], [event]);
 }
@@ -271,7 +271,7 @@ function newPartition(
     formerReplicas: [],
     suspects: [],
     unconfirmed: [],
-    roundPurpose: 'unspecified',
+    electionCause: 'unspecified',
   };
   if (isr.length >= partitionMinIsr(topic, state)) return state;
   return { ...state, elr: replicas.filter((node) => !isr.includes(node)) };
@@ -316,8 +316,8 @@ export function decideAlterTopic(
   };
   const rejection = validateConfig(new Map(toValidate), shape);
   if (rejection !== undefined) return rejection;
-  const evidence = diffSettings(topic.config, config);
-  if (evidence === undefined) return decided(undefined);
+  const details = diffSettings(topic.config, config);
+  if (details === undefined) return decided(undefined);
   const { topicId } = topic;
   const settings = readTopicSettings(config);
   if (topic.settings.isTiered && !settings.isTiered)
@@ -327,7 +327,7 @@ export function decideAlterTopic(
     );
   const records = [record('topicConfigChanged', { topicId, config })];
   const events: EventDraft[] = [
-    { kind: 'topic-altered', subject: request.name, reason: 'admin request', evidence },
+    { kind: 'topic-altered', subject: request.name, reason: 'admin request', details },
   ];
   const altered = { ...topic, settings };
   for (const partition of applyMinIsrChange(topic, altered)) {

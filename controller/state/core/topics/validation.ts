@@ -94,9 +94,10 @@ export function validateReplicationFactor(
   const machines = remainingMachineCount(image);
   const to = Math.min(machines, limits.maxReplicationFactor / 2);
   if (serving > 0 && Number.isInteger(factor) && factor >= 1 && factor <= to) return undefined;
-  const facts = { replicationFactor: factor, from: 1, to, brokers: brokers.length, serving };
+  const details = { replicationFactor: factor, from: 1, to, brokers: brokers.length, serving };
   // This is normal just after a cluster starts, so do not blame the replication factor.
-  if (serving === 0) return rejected('BROKER_FENCED', 'no broker is active; retry shortly', facts);
+  if (serving === 0)
+    return rejected('BROKER_FENCED', 'no broker is active; retry shortly', details);
   const reason =
     factor > machines && machines < brokers.length
       ? `, because each replica needs its own machine and the ${brokers.length} brokers run on ${machines}`
@@ -104,7 +105,7 @@ export function validateReplicationFactor(
   return rejected(
     'INVALID_REPLICATION_FACTOR',
     `invalid replication factor ${factor}; expected 1 to ${to}${reason}`,
-    facts,
+    details,
   );
 }
 

@@ -715,7 +715,7 @@ export interface Setting {
   readonly value: string;
   readonly isDefault: boolean;
   /** A human-readable description of the setting. */
-  readonly meaning: string;
+  readonly description: string;
 }
 
 export const Setting = {
@@ -723,7 +723,7 @@ export const Setting = {
     if (message.name.length > 0) writer.uint32(10).string(message.name);
     if (message.value.length > 0) writer.uint32(18).string(message.value);
     if (message.isDefault) writer.uint32(24).bool(message.isDefault);
-    if (message.meaning.length > 0) writer.uint32(34).string(message.meaning);
+    if (message.description.length > 0) writer.uint32(34).string(message.description);
     return writer;
   },
   encode(message: Setting): readonly Uint8Array[] {
@@ -733,19 +733,19 @@ export const Setting = {
     let name_: string = '';
     let value_: string = '';
     let isDefault_: boolean = false;
-    let meaning_: string = '';
+    let description_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: name_ = countValue(reader.string()); break;
         case 18: value_ = countValue(reader.string()); break;
         case 24: isDefault_ = reader.bool(); break;
-        case 34: meaning_ = countValue(reader.string()); break;
+        case 34: description_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, value: value_, isDefault: isDefault_, meaning: meaning_ };
+    return { name: name_, value: value_, isDefault: isDefault_, description: description_ };
   },
   decode(bytes: Uint8Array): Setting {
     return decodeMessage('Setting', bytes, (reader) => Setting.read(reader, reader.len));
@@ -1724,14 +1724,14 @@ export interface ElectLeaderResponse {
   readonly revision: Revision;
   /** In a dry run for a partition that has a leader: why the requested node could not take over even
    * if it were in sync, such as "is drained". */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
 }
 
 export const ElectLeaderResponse = {
   write(message: ElectLeaderResponse, writer: Writer): Writer {
     for (const item of message.candidates) LossPreview.write(item, writer.uint32(10).fork()).ldelim();
     if (message.revision !== 0) writeVarint64(writer.uint32(16), 'uint64', message.revision);
-    if (message.hindrance !== undefined) writer.uint32(26).string(message.hindrance);
+    if (message.blockedReason !== undefined) writer.uint32(26).string(message.blockedReason);
     return writer;
   },
   encode(message: ElectLeaderResponse): readonly Uint8Array[] {
@@ -1740,18 +1740,18 @@ export const ElectLeaderResponse = {
   read(reader: Reader, end: number): ElectLeaderResponse {
     const candidates_: LossPreview[] = [];
     let revision_: Revision = 0 as Revision;
-    let hindrance_: string | undefined = undefined;
+    let blockedReason_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(candidates_.length, 'candidates'); candidates_.push(LossPreview.read(reader, beginNested(reader))); break;
         case 16: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
-        case 26: hindrance_ = countValue(reader.string()); break;
+        case 26: blockedReason_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { candidates: candidates_, revision: revision_, hindrance: hindrance_ };
+    return { candidates: candidates_, revision: revision_, blockedReason: blockedReason_ };
   },
   decode(bytes: Uint8Array): ElectLeaderResponse {
     return decodeMessage('ElectLeaderResponse', bytes, (reader) => ElectLeaderResponse.read(reader, reader.len));
@@ -1764,10 +1764,10 @@ export interface LossPreview {
   /** The highest leader epoch whose start the replica's stored log has reached. */
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
-  readonly recordsLostAtLeast: number;
+  readonly minRecordsLost: number;
   /** The replica may have lost records that it had acknowledged. */
   readonly suspect: boolean;
-  readonly why: string;
+  readonly reason: string;
 }
 
 export const LossPreview = {
@@ -1775,9 +1775,9 @@ export const LossPreview = {
     if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
     if (message.verifiedEpoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.verifiedEpoch);
     if (message.storedEnd !== 0) writeVarint64(writer.uint32(24), 'uint64', message.storedEnd);
-    if (message.recordsLostAtLeast !== 0) writeVarint64(writer.uint32(32), 'uint64', message.recordsLostAtLeast);
+    if (message.minRecordsLost !== 0) writeVarint64(writer.uint32(32), 'uint64', message.minRecordsLost);
     if (message.suspect) writer.uint32(40).bool(message.suspect);
-    if (message.why.length > 0) writer.uint32(50).string(message.why);
+    if (message.reason.length > 0) writer.uint32(50).string(message.reason);
     return writer;
   },
   encode(message: LossPreview): readonly Uint8Array[] {
@@ -1787,23 +1787,23 @@ export const LossPreview = {
     let nodeId_: NodeId = 0 as NodeId;
     let verifiedEpoch_: LeaderEpoch = 0 as LeaderEpoch;
     let storedEnd_: Offset = 0 as Offset;
-    let recordsLostAtLeast_: number = 0;
+    let minRecordsLost_: number = 0;
     let suspect_: boolean = false;
-    let why_: string = '';
+    let reason_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
         case 16: verifiedEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'verified_epoch'), 'verified_epoch'); break;
         case 24: storedEnd_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'stored_end'), 'stored_end'); break;
-        case 32: recordsLostAtLeast_ = readVarint64(reader, 'uint64', 'records_lost_at_least'); break;
+        case 32: minRecordsLost_ = readVarint64(reader, 'uint64', 'min_records_lost'); break;
         case 40: suspect_ = reader.bool(); break;
-        case 50: why_ = countValue(reader.string()); break;
+        case 50: reason_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, recordsLostAtLeast: recordsLostAtLeast_, suspect: suspect_, why: why_ };
+    return { nodeId: nodeId_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, minRecordsLost: minRecordsLost_, suspect: suspect_, reason: reason_ };
   },
   decode(bytes: Uint8Array): LossPreview {
     return decodeMessage('LossPreview', bytes, (reader) => LossPreview.read(reader, reader.len));
@@ -2036,7 +2036,7 @@ export const TransferControllerResponse = {
   },
 };
 
-export interface FinaliseFeaturesRequest {
+export interface FinalizeFeaturesRequest {
   readonly requestId: string;
   /** 0 selects the highest level that all nodes support. */
   readonly level: number;
@@ -2044,17 +2044,17 @@ export interface FinaliseFeaturesRequest {
   readonly validateOnly?: boolean | undefined;
 }
 
-export const FinaliseFeaturesRequest = {
-  write(message: FinaliseFeaturesRequest, writer: Writer): Writer {
+export const FinalizeFeaturesRequest = {
+  write(message: FinalizeFeaturesRequest, writer: Writer): Writer {
     if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
     if (message.level !== 0) writer.uint32(16).uint32(message.level);
     if (message.validateOnly !== undefined) writer.uint32(24).bool(message.validateOnly);
     return writer;
   },
-  encode(message: FinaliseFeaturesRequest): readonly Uint8Array[] {
-    return [FinaliseFeaturesRequest.write(message, Writer.create()).finish()];
+  encode(message: FinalizeFeaturesRequest): readonly Uint8Array[] {
+    return [FinalizeFeaturesRequest.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): FinaliseFeaturesRequest {
+  read(reader: Reader, end: number): FinalizeFeaturesRequest {
     let requestId_: string = '';
     let level_: number = 0;
     let validateOnly_: boolean | undefined = undefined;
@@ -2070,46 +2070,46 @@ export const FinaliseFeaturesRequest = {
     checkEnd(reader, end);
     return { requestId: requestId_, level: level_, validateOnly: validateOnly_ };
   },
-  decode(bytes: Uint8Array): FinaliseFeaturesRequest {
-    return decodeMessage('FinaliseFeaturesRequest', bytes, (reader) => FinaliseFeaturesRequest.read(reader, reader.len));
+  decode(bytes: Uint8Array): FinalizeFeaturesRequest {
+    return decodeMessage('FinalizeFeaturesRequest', bytes, (reader) => FinalizeFeaturesRequest.read(reader, reader.len));
   },
 };
 
-export interface FinaliseFeaturesResponse {
+export interface FinalizeFeaturesResponse {
   readonly level: number;
   readonly revision: Revision;
   /** If level 0 was requested and only some nodes support a higher level, describes which do not. */
-  readonly hindrance?: string | undefined;
+  readonly blockedReason?: string | undefined;
 }
 
-export const FinaliseFeaturesResponse = {
-  write(message: FinaliseFeaturesResponse, writer: Writer): Writer {
+export const FinalizeFeaturesResponse = {
+  write(message: FinalizeFeaturesResponse, writer: Writer): Writer {
     if (message.level !== 0) writer.uint32(8).uint32(message.level);
     if (message.revision !== 0) writeVarint64(writer.uint32(16), 'uint64', message.revision);
-    if (message.hindrance !== undefined) writer.uint32(26).string(message.hindrance);
+    if (message.blockedReason !== undefined) writer.uint32(26).string(message.blockedReason);
     return writer;
   },
-  encode(message: FinaliseFeaturesResponse): readonly Uint8Array[] {
-    return [FinaliseFeaturesResponse.write(message, Writer.create()).finish()];
+  encode(message: FinalizeFeaturesResponse): readonly Uint8Array[] {
+    return [FinalizeFeaturesResponse.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): FinaliseFeaturesResponse {
+  read(reader: Reader, end: number): FinalizeFeaturesResponse {
     let level_: number = 0;
     let revision_: Revision = 0 as Revision;
-    let hindrance_: string | undefined = undefined;
+    let blockedReason_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: level_ = reader.uint32(); break;
         case 16: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
-        case 26: hindrance_ = countValue(reader.string()); break;
+        case 26: blockedReason_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { level: level_, revision: revision_, hindrance: hindrance_ };
+    return { level: level_, revision: revision_, blockedReason: blockedReason_ };
   },
-  decode(bytes: Uint8Array): FinaliseFeaturesResponse {
-    return decodeMessage('FinaliseFeaturesResponse', bytes, (reader) => FinaliseFeaturesResponse.read(reader, reader.len));
+  decode(bytes: Uint8Array): FinalizeFeaturesResponse {
+    return decodeMessage('FinalizeFeaturesResponse', bytes, (reader) => FinalizeFeaturesResponse.read(reader, reader.len));
   },
 };
 
@@ -2201,7 +2201,7 @@ export interface JournalEvent {
   /** Such as "orders/3" or "broker 2". */
   readonly subject: string;
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   readonly revision: Revision;
 }
 
@@ -2212,7 +2212,7 @@ export const JournalEvent = {
     if (message.kind.length > 0) writer.uint32(26).string(message.kind);
     if (message.subject.length > 0) writer.uint32(34).string(message.subject);
     if (message.reason.length > 0) writer.uint32(42).string(message.reason);
-    for (const [key, value] of message.evidence) { writer.uint32(50).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const [key, value] of message.details) { writer.uint32(50).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.revision !== 0) writeVarint64(writer.uint32(56), 'uint64', message.revision);
     return writer;
   },
@@ -2225,7 +2225,7 @@ export const JournalEvent = {
     let kind_: string = '';
     let subject_: string = '';
     let reason_: string = '';
-    const evidence_: Map<string, string> = new Map();
+    const details_: Map<string, string> = new Map();
     let revision_: Revision = 0 as Revision;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -2236,21 +2236,21 @@ export const JournalEvent = {
         case 34: subject_ = countValue(reader.string()); break;
         case 42: reason_ = countValue(reader.string()); break;
         case 50: {
-          checkListLimit(evidence_.size, 'evidence'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          checkListLimit(details_.size, 'details'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
           while (reader.pos < stop) {
             const inner = reader.tag();
             if (inner === 10) key = countValue(reader.string());
             else if (inner === 18) value = countValue(reader.string());
             else reader.skipType(inner & 7, 0, inner >>> 3);
           }
-          checkEnd(reader, stop); evidence_.set(countLongName(key), value ?? ''); break;
+          checkEnd(reader, stop); details_.set(countLongName(key), value ?? ''); break;
         }
         case 56: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, evidence: evidence_, revision: revision_ };
+    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
   },
   decode(bytes: Uint8Array): JournalEvent {
     return decodeMessage('JournalEvent', bytes, (reader) => JournalEvent.read(reader, reader.len));
@@ -2303,7 +2303,7 @@ export const adminService = {
   changeVoter: { kind: 'unary', path: '/highwater.v1.AdminService/ChangeVoter', request: ChangeVoterRequest, response: ChangeVoterResponse } satisfies UnaryMethod<ChangeVoterRequest, ChangeVoterResponse>,
   transferController: { kind: 'unary', path: '/highwater.v1.AdminService/TransferController', request: TransferControllerRequest, response: TransferControllerResponse } satisfies UnaryMethod<TransferControllerRequest, TransferControllerResponse>,
   /** Raises the cluster's feature level after an upgrade. */
-  finaliseFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/FinaliseFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
+  finalizeFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/FinalizeFeatures', request: FinalizeFeaturesRequest, response: FinalizeFeaturesResponse } satisfies UnaryMethod<FinalizeFeaturesRequest, FinalizeFeaturesResponse>,
   /** Streams the cluster's event journal. */
   watchEvents: { kind: 'stream', path: '/highwater.v1.AdminService/WatchEvents', request: WatchEventsRequest, response: WatchEventsResponse } satisfies StreamMethod<WatchEventsRequest, WatchEventsResponse>,
   /** Adds and removes ACLs atomically. */

@@ -25,7 +25,7 @@ export interface Failure {
   /** Whether the operation may have taken effect. If false, it definitely did not. */
   readonly maybeWritten: boolean;
   /** Machine-readable details. The keys depend on the code. */
-  readonly facts: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   /** Whether the same request may succeed later. Always set. If `maybe_written` is also true, a retry
    * of plain records can duplicate them. */
   readonly retriable?: boolean | undefined;
@@ -36,7 +36,7 @@ export const Failure = {
     if (message.code.length > 0) writer.uint32(10).string(message.code);
     if (message.message.length > 0) writer.uint32(18).string(message.message);
     if (message.maybeWritten) writer.uint32(24).bool(message.maybeWritten);
-    for (const [key, value] of message.facts) { writer.uint32(34).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const [key, value] of message.details) { writer.uint32(34).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.retriable !== undefined) writer.uint32(40).bool(message.retriable);
     return writer;
   },
@@ -47,7 +47,7 @@ export const Failure = {
     let code_: string = '';
     let message_: string = '';
     let maybeWritten_: boolean = false;
-    const facts_: Map<string, string> = new Map();
+    const details_: Map<string, string> = new Map();
     let retriable_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -56,21 +56,21 @@ export const Failure = {
         case 18: message_ = countValue(reader.string()); break;
         case 24: maybeWritten_ = reader.bool(); break;
         case 34: {
-          checkListLimit(facts_.size, 'facts'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          checkListLimit(details_.size, 'details'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
           while (reader.pos < stop) {
             const inner = reader.tag();
             if (inner === 10) key = countValue(reader.string());
             else if (inner === 18) value = countValue(reader.string());
             else reader.skipType(inner & 7, 0, inner >>> 3);
           }
-          checkEnd(reader, stop); facts_.set(countLongName(key), value ?? ''); break;
+          checkEnd(reader, stop); details_.set(countLongName(key), value ?? ''); break;
         }
         case 40: retriable_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { code: code_, message: message_, maybeWritten: maybeWritten_, facts: facts_, retriable: retriable_ };
+    return { code: code_, message: message_, maybeWritten: maybeWritten_, details: details_, retriable: retriable_ };
   },
   decode(bytes: Uint8Array): Failure {
     return decodeMessage('Failure', bytes, (reader) => Failure.read(reader, reader.len));

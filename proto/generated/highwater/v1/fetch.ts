@@ -443,23 +443,23 @@ export const OffsetQuery = {
 
 export interface ListOffsetsResponse {
   /** In request order. */
-  readonly partitions: readonly OffsetAnswer[];
+  readonly partitions: readonly OffsetResult[];
 }
 
 export const ListOffsetsResponse = {
   write(message: ListOffsetsResponse, writer: Writer): Writer {
-    for (const item of message.partitions) OffsetAnswer.write(item, writer.uint32(10).fork()).ldelim();
+    for (const item of message.partitions) OffsetResult.write(item, writer.uint32(10).fork()).ldelim();
     return writer;
   },
   encode(message: ListOffsetsResponse): readonly Uint8Array[] {
     return [ListOffsetsResponse.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): ListOffsetsResponse {
-    const partitions_: OffsetAnswer[] = [];
+    const partitions_: OffsetResult[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: checkListLimit(partitions_.length, 'partitions'); partitions_.push(OffsetAnswer.read(reader, beginNested(reader))); break;
+        case 10: checkListLimit(partitions_.length, 'partitions'); partitions_.push(OffsetResult.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -471,7 +471,7 @@ export const ListOffsetsResponse = {
   },
 };
 
-export interface OffsetAnswer {
+export interface OffsetResult {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   /** Absent if no record matches the timestamp. */
@@ -482,8 +482,8 @@ export interface OffsetAnswer {
   readonly failure?: Failure | undefined;
 }
 
-export const OffsetAnswer = {
-  write(message: OffsetAnswer, writer: Writer): Writer {
+export const OffsetResult = {
+  write(message: OffsetResult, writer: Writer): Writer {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
     if (message.position !== undefined) Position.write(message.position, writer.uint32(26).fork()).ldelim();
@@ -491,10 +491,10 @@ export const OffsetAnswer = {
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(42).fork()).ldelim();
     return writer;
   },
-  encode(message: OffsetAnswer): readonly Uint8Array[] {
-    return [OffsetAnswer.write(message, Writer.create()).finish()];
+  encode(message: OffsetResult): readonly Uint8Array[] {
+    return [OffsetResult.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): OffsetAnswer {
+  read(reader: Reader, end: number): OffsetResult {
     let topicId_: TopicId = '' as TopicId;
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let position_: Position | undefined = undefined;
@@ -514,8 +514,8 @@ export const OffsetAnswer = {
     checkEnd(reader, end);
     return { topicId: topicId_, partition: partition_, position: position_, timestamp: timestamp_, failure: failure_ };
   },
-  decode(bytes: Uint8Array): OffsetAnswer {
-    return decodeMessage('OffsetAnswer', bytes, (reader) => OffsetAnswer.read(reader, reader.len));
+  decode(bytes: Uint8Array): OffsetResult {
+    return decodeMessage('OffsetResult', bytes, (reader) => OffsetResult.read(reader, reader.len));
   },
 };
 
@@ -606,7 +606,7 @@ export interface PartitionRecords {
   readonly nextEpoch?: LeaderEpoch | undefined;
   /** True if everything below the high watermark, or below `end_offset`, has been delivered. */
   readonly caughtUp: boolean;
-  /** Set if reading failed after `records`. If data cannot be decoded, the fact `skipTo` has the
+  /** Set if reading failed after `records`. If data cannot be decoded, the detail `skipTo` has the
    * offset that follows it. */
   readonly failure?: Failure | undefined;
   /** The `tag` of the corresponding PartitionRead. */

@@ -113,7 +113,7 @@ export interface MemberHello {
   /** A unique member ID chosen by the client. Keep it when reconnecting. */
   readonly member: string;
   /** Instance ID for static membership, which preserves the assignment across a restart. */
-  readonly instance: string;
+  readonly instanceId: string;
   readonly topics: readonly string[];
   /** Subscribes to the topics that match this regular expression. The coordinator evaluates it. */
   readonly topicPattern: string;
@@ -122,8 +122,8 @@ export interface MemberHello {
   readonly assignor: string;
   /** From 1 second to 10 minutes; 0 means 15 seconds. */
   readonly sessionTimeoutMs: number;
-  /** A name for the client in group descriptions. The official client sends its client ID. */
-  readonly clientHost: string;
+  /** A name for the client in group descriptions. */
+  readonly clientId: string;
   /** The latest generation that this member has seen. If the group was deleted since, it resumes
    * with a higher one. */
   readonly generation: number;
@@ -133,12 +133,12 @@ export const MemberHello = {
   write(message: MemberHello, writer: Writer): Writer {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
     if (message.member.length > 0) writer.uint32(18).string(message.member);
-    if (message.instance.length > 0) writer.uint32(26).string(message.instance);
+    if (message.instanceId.length > 0) writer.uint32(26).string(message.instanceId);
     for (const item of message.topics) writer.uint32(34).string(item);
     if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
     if (message.assignor.length > 0) writer.uint32(50).string(message.assignor);
     if (message.sessionTimeoutMs !== 0) writer.uint32(56).uint32(message.sessionTimeoutMs);
-    if (message.clientHost.length > 0) writer.uint32(66).string(message.clientHost);
+    if (message.clientId.length > 0) writer.uint32(66).string(message.clientId);
     if (message.generation !== 0) writeVarint64(writer.uint32(72), 'uint64', message.generation);
     return writer;
   },
@@ -148,30 +148,30 @@ export const MemberHello = {
   read(reader: Reader, end: number): MemberHello {
     let group_: string = '';
     let member_: string = '';
-    let instance_: string = '';
+    let instanceId_: string = '';
     const topics_: string[] = [];
     let topicPattern_: string = '';
     let assignor_: string = '';
     let sessionTimeoutMs_: number = 0;
-    let clientHost_: string = '';
+    let clientId_: string = '';
     let generation_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = countValue(reader.string()); break;
         case 18: member_ = countValue(reader.string()); break;
-        case 26: instance_ = countValue(reader.string()); break;
+        case 26: instanceId_ = countValue(reader.string()); break;
         case 34: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
         case 42: topicPattern_ = countValue(reader.string()); break;
         case 50: assignor_ = countValue(reader.string()); break;
         case 56: sessionTimeoutMs_ = reader.uint32(); break;
-        case 66: clientHost_ = countValue(reader.string()); break;
+        case 66: clientId_ = countValue(reader.string()); break;
         case 72: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, member: member_, instance: instance_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, clientHost: clientHost_, generation: generation_ };
+    return { group: group_, member: member_, instanceId: instanceId_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, clientId: clientId_, generation: generation_ };
   },
   decode(bytes: Uint8Array): MemberHello {
     return decodeMessage('MemberHello', bytes, (reader) => MemberHello.read(reader, reader.len));
@@ -275,7 +275,7 @@ export interface TopicPartitions {
   /** In an Assignment, the generation at which each entry of `partitions` was assigned. If you have
    * owned a partition since an earlier generation, you lost it in between and must restart from the
    * committed offset. */
-  readonly given: readonly number[];
+  readonly assignedGenerations: readonly number[];
 }
 
 export const TopicPartitions = {
@@ -283,7 +283,7 @@ export const TopicPartitions = {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.topic.length > 0) writer.uint32(18).string(message.topic);
     if (message.partitions.length > 0) { writer.uint32(26).fork(); for (const item of message.partitions) writer.uint32(item); writer.ldelim(); }
-    if (message.given.length > 0) { writer.uint32(34).fork(); for (const item of message.given) writeVarint64(writer, 'uint64', item); writer.ldelim(); }
+    if (message.assignedGenerations.length > 0) { writer.uint32(34).fork(); for (const item of message.assignedGenerations) writeVarint64(writer, 'uint64', item); writer.ldelim(); }
     return writer;
   },
   encode(message: TopicPartitions): readonly Uint8Array[] {
@@ -293,7 +293,7 @@ export const TopicPartitions = {
     let topicId_: TopicId = '' as TopicId;
     let topic_: string = '';
     const partitions_: PartitionNumber[] = [];
-    const given_: number[] = [];
+    const assignedGenerations_: number[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -301,13 +301,13 @@ export const TopicPartitions = {
         case 18: topic_ = countValue(reader.string()); break;
         case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(partitions_.length, 'partitions', 100000); partitions_.push(countValue(applyBrand(makePartitionNumber, reader.uint32(), 'partitions'))); } checkEnd(reader, stop); break; }
         case 24: checkListLimit(partitions_.length, 'partitions', 100000); partitions_.push(countValue(applyBrand(makePartitionNumber, reader.uint32(), 'partitions'))); break;
-        case 34: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(given_.length, 'given', 100000); given_.push(countValue(readVarint64(reader, 'uint64', 'given'))); } checkEnd(reader, stop); break; }
-        case 32: checkListLimit(given_.length, 'given', 100000); given_.push(countValue(readVarint64(reader, 'uint64', 'given'))); break;
+        case 34: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(assignedGenerations_.length, 'assigned_generations', 100000); assignedGenerations_.push(countValue(readVarint64(reader, 'uint64', 'assigned_generations'))); } checkEnd(reader, stop); break; }
+        case 32: checkListLimit(assignedGenerations_.length, 'assigned_generations', 100000); assignedGenerations_.push(countValue(readVarint64(reader, 'uint64', 'assigned_generations'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partitions: partitions_, given: given_ };
+    return { topicId: topicId_, topic: topic_, partitions: partitions_, assignedGenerations: assignedGenerations_ };
   },
   decode(bytes: Uint8Array): TopicPartitions {
     return decodeMessage('TopicPartitions', bytes, (reader) => TopicPartitions.read(reader, reader.len));
@@ -474,7 +474,7 @@ export interface OffsetCommit {
   /** The position of the next record to process. */
   readonly position?: Position | undefined;
   /** Client-defined metadata stored with the offset. */
-  readonly note: string;
+  readonly metadata: string;
 }
 
 export const OffsetCommit = {
@@ -483,7 +483,7 @@ export const OffsetCommit = {
     if (message.topic.length > 0) writer.uint32(18).string(message.topic);
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.position !== undefined) Position.write(message.position, writer.uint32(34).fork()).ldelim();
-    if (message.note.length > 0) writer.uint32(42).string(message.note);
+    if (message.metadata.length > 0) writer.uint32(42).string(message.metadata);
     return writer;
   },
   encode(message: OffsetCommit): readonly Uint8Array[] {
@@ -494,7 +494,7 @@ export const OffsetCommit = {
     let topic_: string = '';
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let position_: Position | undefined = undefined;
-    let note_: string = '';
+    let metadata_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -502,12 +502,12 @@ export const OffsetCommit = {
         case 18: topic_ = countValue(reader.string()); break;
         case 24: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 34: position_ = Position.read(reader, beginNested(reader)); break;
-        case 42: note_ = countValue(reader.string()); break;
+        case 42: metadata_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, position: position_, note: note_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, position: position_, metadata: metadata_ };
   },
   decode(bytes: Uint8Array): OffsetCommit {
     return decodeMessage('OffsetCommit', bytes, (reader) => OffsetCommit.read(reader, reader.len));
@@ -697,14 +697,14 @@ export interface ListGroupsResponse {
   readonly hasMore: boolean;
   /** Partitions of the internal groups topic that this response does not cover. If every broker
    * leaves out the same partition, its coordinator was moving: query them all again. */
-  readonly leftOut: readonly number[];
+  readonly omittedPartitions: readonly number[];
 }
 
 export const ListGroupsResponse = {
   write(message: ListGroupsResponse, writer: Writer): Writer {
     for (const item of message.groups) GroupSummary.write(item, writer.uint32(10).fork()).ldelim();
     if (message.hasMore) writer.uint32(16).bool(message.hasMore);
-    if (message.leftOut.length > 0) { writer.uint32(26).fork(); for (const item of message.leftOut) writer.uint32(item); writer.ldelim(); }
+    if (message.omittedPartitions.length > 0) { writer.uint32(26).fork(); for (const item of message.omittedPartitions) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: ListGroupsResponse): readonly Uint8Array[] {
@@ -713,19 +713,19 @@ export const ListGroupsResponse = {
   read(reader: Reader, end: number): ListGroupsResponse {
     const groups_: GroupSummary[] = [];
     let hasMore_: boolean = false;
-    const leftOut_: number[] = [];
+    const omittedPartitions_: number[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(groups_.length, 'groups', 100000); groups_.push(GroupSummary.read(reader, beginNested(reader))); break;
         case 16: hasMore_ = reader.bool(); break;
-        case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(leftOut_.length, 'left_out', 100000); leftOut_.push(countValue(reader.uint32())); } checkEnd(reader, stop); break; }
-        case 24: checkListLimit(leftOut_.length, 'left_out', 100000); leftOut_.push(countValue(reader.uint32())); break;
+        case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(omittedPartitions_.length, 'omitted_partitions', 100000); omittedPartitions_.push(countValue(reader.uint32())); } checkEnd(reader, stop); break; }
+        case 24: checkListLimit(omittedPartitions_.length, 'omitted_partitions', 100000); omittedPartitions_.push(countValue(reader.uint32())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { groups: groups_, hasMore: hasMore_, leftOut: leftOut_ };
+    return { groups: groups_, hasMore: hasMore_, omittedPartitions: omittedPartitions_ };
   },
   decode(bytes: Uint8Array): ListGroupsResponse {
     return decodeMessage('ListGroupsResponse', bytes, (reader) => ListGroupsResponse.read(reader, reader.len));
@@ -867,25 +867,25 @@ export const DescribeGroupResponse = {
 
 export interface GroupMember {
   readonly member: string;
-  readonly instance: string;
-  /** The name that the member sent in MemberHello: its client ID. */
-  readonly clientHost: string;
+  readonly instanceId: string;
+  /** The name that the member sent in MemberHello. */
+  readonly clientId: string;
   /** The partitions that the member will own once the rebalance completes. */
   readonly assigned: readonly TopicPartitions[];
   /** The partitions that the member owns now. */
   readonly owned: readonly TopicPartitions[];
   /** The IP address that the member connects from. Empty while it is disconnected. */
-  readonly remoteHost: string;
+  readonly clientHost: string;
 }
 
 export const GroupMember = {
   write(message: GroupMember, writer: Writer): Writer {
     if (message.member.length > 0) writer.uint32(10).string(message.member);
-    if (message.instance.length > 0) writer.uint32(18).string(message.instance);
-    if (message.clientHost.length > 0) writer.uint32(26).string(message.clientHost);
+    if (message.instanceId.length > 0) writer.uint32(18).string(message.instanceId);
+    if (message.clientId.length > 0) writer.uint32(26).string(message.clientId);
     for (const item of message.assigned) TopicPartitions.write(item, writer.uint32(34).fork()).ldelim();
     for (const item of message.owned) TopicPartitions.write(item, writer.uint32(42).fork()).ldelim();
-    if (message.remoteHost.length > 0) writer.uint32(50).string(message.remoteHost);
+    if (message.clientHost.length > 0) writer.uint32(50).string(message.clientHost);
     return writer;
   },
   encode(message: GroupMember): readonly Uint8Array[] {
@@ -893,25 +893,25 @@ export const GroupMember = {
   },
   read(reader: Reader, end: number): GroupMember {
     let member_: string = '';
-    let instance_: string = '';
-    let clientHost_: string = '';
+    let instanceId_: string = '';
+    let clientId_: string = '';
     const assigned_: TopicPartitions[] = [];
     const owned_: TopicPartitions[] = [];
-    let remoteHost_: string = '';
+    let clientHost_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: member_ = countValue(reader.string()); break;
-        case 18: instance_ = countValue(reader.string()); break;
-        case 26: clientHost_ = countValue(reader.string()); break;
+        case 18: instanceId_ = countValue(reader.string()); break;
+        case 26: clientId_ = countValue(reader.string()); break;
         case 34: checkListLimit(assigned_.length, 'assigned', 100000); assigned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         case 42: checkListLimit(owned_.length, 'owned', 100000); owned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
-        case 50: remoteHost_ = countValue(reader.string()); break;
+        case 50: clientHost_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { member: member_, instance: instance_, clientHost: clientHost_, assigned: assigned_, owned: owned_, remoteHost: remoteHost_ };
+    return { member: member_, instanceId: instanceId_, clientId: clientId_, assigned: assigned_, owned: owned_, clientHost: clientHost_ };
   },
   decode(bytes: Uint8Array): GroupMember {
     return decodeMessage('GroupMember', bytes, (reader) => GroupMember.read(reader, reader.len));

@@ -702,7 +702,7 @@ export const FencePartitionResponse = {
  * when you sent the request, not from the response.
  * 
  * Send requests to the lock's coordinator. Any other broker fails with NOT_COORDINATOR and gives
- * the right `address` (`address.NAME` for a named listener) among the error's facts. */
+ * the right `address` (`address.NAME` for a named listener) among the error's details. */
 export const lockService = {
   /** Lists the coordinators. Any broker responds. */
   findLockCoordinators: { kind: 'unary', path: '/highwater.v1.LockService/FindLockCoordinators', request: FindLockCoordinatorsRequest, response: FindLockCoordinatorsResponse } satisfies UnaryMethod<FindLockCoordinatorsRequest, FindLockCoordinatorsResponse>,

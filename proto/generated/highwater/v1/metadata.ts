@@ -58,14 +58,14 @@ export interface WatchMetadataRequest {
   readonly topics: readonly string[];
   /** Allows the broker to split an update into messages below 4 MiB; see `is_continued`. Without
    * this, a large cluster's snapshot may exceed the client's message size limit. */
-  readonly takesParts: boolean;
+  readonly acceptsChunks: boolean;
 }
 
 export const WatchMetadataRequest = {
   write(message: WatchMetadataRequest, writer: Writer): Writer {
     if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
     for (const item of message.topics) writer.uint32(18).string(item);
-    if (message.takesParts) writer.uint32(24).bool(message.takesParts);
+    if (message.acceptsChunks) writer.uint32(24).bool(message.acceptsChunks);
     return writer;
   },
   encode(message: WatchMetadataRequest): readonly Uint8Array[] {
@@ -74,18 +74,18 @@ export const WatchMetadataRequest = {
   read(reader: Reader, end: number): WatchMetadataRequest {
     let revision_: Revision = 0 as Revision;
     const topics_: string[] = [];
-    let takesParts_: boolean = false;
+    let acceptsChunks_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
         case 18: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
-        case 24: takesParts_ = reader.bool(); break;
+        case 24: acceptsChunks_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_, topics: topics_, takesParts: takesParts_ };
+    return { revision: revision_, topics: topics_, acceptsChunks: acceptsChunks_ };
   },
   decode(bytes: Uint8Array): WatchMetadataRequest {
     return decodeMessage('WatchMetadataRequest', bytes, (reader) => WatchMetadataRequest.read(reader, reader.len));

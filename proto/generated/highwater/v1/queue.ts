@@ -376,7 +376,7 @@ export interface QueueMember {
   readonly memberId: string;
   readonly clientId: string;
   /** The IP address that the worker connects from. */
-  readonly remoteHost: string;
+  readonly clientHost: string;
   readonly assigned: readonly TopicPartitions[];
 }
 
@@ -384,7 +384,7 @@ export const QueueMember = {
   write(message: QueueMember, writer: Writer): Writer {
     if (message.memberId.length > 0) writer.uint32(10).string(message.memberId);
     if (message.clientId.length > 0) writer.uint32(18).string(message.clientId);
-    if (message.remoteHost.length > 0) writer.uint32(26).string(message.remoteHost);
+    if (message.clientHost.length > 0) writer.uint32(26).string(message.clientHost);
     for (const item of message.assigned) TopicPartitions.write(item, writer.uint32(34).fork()).ldelim();
     return writer;
   },
@@ -394,20 +394,20 @@ export const QueueMember = {
   read(reader: Reader, end: number): QueueMember {
     let memberId_: string = '';
     let clientId_: string = '';
-    let remoteHost_: string = '';
+    let clientHost_: string = '';
     const assigned_: TopicPartitions[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: memberId_ = countValue(reader.string()); break;
         case 18: clientId_ = countValue(reader.string()); break;
-        case 26: remoteHost_ = countValue(reader.string()); break;
+        case 26: clientHost_ = countValue(reader.string()); break;
         case 34: checkListLimit(assigned_.length, 'assigned', 100000); assigned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { memberId: memberId_, clientId: clientId_, remoteHost: remoteHost_, assigned: assigned_ };
+    return { memberId: memberId_, clientId: clientId_, clientHost: clientHost_, assigned: assigned_ };
   },
   decode(bytes: Uint8Array): QueueMember {
     return decodeMessage('QueueMember', bytes, (reader) => QueueMember.read(reader, reader.len));

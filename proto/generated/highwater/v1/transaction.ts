@@ -86,7 +86,7 @@ export interface InitTransactionsRequest {
   /** Set by a running producer to recover from a failure. Fails if it has been fenced since. */
   readonly current?: ProducerIdentity | undefined;
   /** A UUID of this producer instance, so that a delayed retry does not fence its own sender. */
-  readonly instance: string;
+  readonly instanceId: string;
 }
 
 export const InitTransactionsRequest = {
@@ -94,7 +94,7 @@ export const InitTransactionsRequest = {
     if (message.transactionalId.length > 0) writer.uint32(10).string(message.transactionalId);
     if (message.timeoutMs !== 0) writer.uint32(16).uint32(message.timeoutMs);
     if (message.current !== undefined) ProducerIdentity.write(message.current, writer.uint32(26).fork()).ldelim();
-    if (message.instance.length > 0) writer.uint32(34).string(message.instance);
+    if (message.instanceId.length > 0) writer.uint32(34).string(message.instanceId);
     return writer;
   },
   encode(message: InitTransactionsRequest): readonly Uint8Array[] {
@@ -104,19 +104,19 @@ export const InitTransactionsRequest = {
     let transactionalId_: string = '';
     let timeoutMs_: number = 0;
     let current_: ProducerIdentity | undefined = undefined;
-    let instance_: string = '';
+    let instanceId_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: transactionalId_ = countValue(reader.string()); break;
         case 16: timeoutMs_ = reader.uint32(); break;
         case 26: current_ = ProducerIdentity.read(reader, beginNested(reader)); break;
-        case 34: instance_ = countValue(reader.string()); break;
+        case 34: instanceId_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { transactionalId: transactionalId_, timeoutMs: timeoutMs_, current: current_, instance: instance_ };
+    return { transactionalId: transactionalId_, timeoutMs: timeoutMs_, current: current_, instanceId: instanceId_ };
   },
   decode(bytes: Uint8Array): InitTransactionsRequest {
     return decodeMessage('InitTransactionsRequest', bytes, (reader) => InitTransactionsRequest.read(reader, reader.len));

@@ -54,7 +54,7 @@ describe('deleteRecords', () => {
     report(3, 0);
     const failure = await world.run(rejection(reply));
     expect(failure).toMatchObject({ code: 'ACK_TIMEOUT', outcome: 'maybe-written' });
-    expect(failure).toMatchObject({ facts: { missing: '3' } });
+    expect(failure).toMatchObject({ details: { missing: '3' } });
     expect(driver.log.startOffset).toBe(1);
   });
 
@@ -71,7 +71,7 @@ describe('deleteRecords', () => {
     const alone = metadata({ isr: nodes(1), partitionEpoch: partitionEpoch(2) });
     driver.step({ kind: 'metadata', metadata: alone });
     report(3, 1);
-    expect(await world.run(rejection(reply))).toMatchObject({ facts: { missing: '2' } });
+    expect(await world.run(rejection(reply))).toMatchObject({ details: { missing: '2' } });
   });
 
   it('also waits for a semi-sync member that has left the ISR', async () => {
@@ -82,7 +82,7 @@ describe('deleteRecords', () => {
       metadata: metadata({ ...sets, partitionEpoch: partitionEpoch(9) }),
     });
     report(3, 1);
-    expect(await world.run(rejection(reply))).toMatchObject({ facts: { missing: '2' } });
+    expect(await world.run(rejection(reply))).toMatchObject({ details: { missing: '2' } });
   });
 
   it('fails with LEADERSHIP_LOST when the leader changes during the wait', async () => {

@@ -79,14 +79,14 @@ describe('topic and cluster descriptions', () => {
   });
 
   it('suggests an election dry run for a leaderless partition', async () => {
-    const leaderless = state([1, 2], { leader: undefined, roundPurpose: 'operator' });
+    const leaderless = state([1, 2], { leader: undefined, electionCause: 'operator' });
     expect(await describeWait(leaderless)).toMatch(
       /^an election: cluster elect orders\/0 --dry-run/,
     );
   });
 
   it('says that an unclean election is needed when no replica is eligible', async () => {
-    const noneEligible = state([1, 2], { leader: undefined, roundPurpose: 'operator', isr: [] });
+    const noneEligible = state([1, 2], { leader: undefined, electionCause: 'operator', isr: [] });
     expect(await describeWait(noneEligible)).toMatch(/^an unclean election: /);
   });
 

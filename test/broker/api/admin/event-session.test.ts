@@ -33,7 +33,7 @@ beforeEach(() => {
   const call = (_to: unknown, _method: unknown, { fromSequence, limit }: JournalQuery) => {
     const { events: kept, ...page } = active.journal.read({ fromSequence, limit });
     if (kept.length > 0) afterPage?.();
-    const events = kept.map((event) => ({ ...event, evidence: new Map() }));
+    const events = kept.map((event) => ({ ...event, details: new Map() }));
     const reply = { events, ...page, caughtUp: page.isCaughtUp };
     return new Promise((resolve) => rpc.serverClock.after(1, () => resolve(reply)));
   };
@@ -44,7 +44,7 @@ beforeEach(() => {
 
 function record(...subjects: string[]): void {
   for (const subject of subjects) {
-    active.journal.append([{ kind: 'topic-created', subject, reason: '', evidence: {} }], {
+    active.journal.append([{ kind: 'topic-created', subject, reason: '', details: {} }], {
       wallMs: 0,
       revision: revision(++changes),
     });
@@ -93,7 +93,7 @@ describe('WatchEvents stream of cluster events', () => {
 
   it('sends the remaining events of a revision when the controller changes between pages', async () => {
     const subjects = Array.from({ length: 600 }, (_, at) => String(at));
-    const created = { kind: 'topic-created', reason: '', evidence: {} } as const;
+    const created = { kind: 'topic-created', reason: '', details: {} } as const;
     const drafts = subjects.map((subject) => ({ ...created, subject }));
     const stream = await subscribe({});
     active.journal.append(drafts, { wallMs: 0, revision: revision(1) });

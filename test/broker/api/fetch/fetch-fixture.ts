@@ -52,9 +52,9 @@ export async function serveFetch(
     const maxBatchBytes =
       typeof batchLimits === 'number' ? batchLimits : (batchLimits[at] ?? 2 ** 20);
     const address = 'one-of-many-brokers.a-region.example:9092';
-    const facts = { revision: 123_456, leader: 2, leaderEpoch: 12, address };
+    const details = { revision: 123_456, leader: 2, leaderEpoch: 12, address };
     if (replica === undefined)
-      return { kind: 'failed', failure: createFailure('LEADER_NOT_AVAILABLE', { facts }) };
+      return { kind: 'failed', failure: createFailure('LEADER_NOT_AVAILABLE', { details }) };
     return { kind: 'hosted', topic: { topicId: id, name: id, maxBatchBytes }, replica };
   });
   const traffic = new TrafficStats();

@@ -100,13 +100,13 @@ describe('leadership check for linearizable reads', () => {
   it('fails with NOT_LEADER on a deposed leader that has not noticed yet', async () => {
     const deposed = after(
       source.image,
-      record('roundOpened', {
+      record('electionStarted', {
         topicId: theTopic,
         state: state([1, 2], {
           leader: undefined,
           leaderEpoch: leaderEpoch(5),
           partitionEpoch: partitionEpoch(2),
-          roundPurpose: 'leader-lost',
+          electionCause: 'leader-lost',
         }),
       }),
     );
@@ -254,7 +254,7 @@ describe('linearizable reads', () => {
       const deposed = await deposedLeader();
       expect(await send(deposed, 'leader')).toBeUndefined();
       const failure = await send(deposed, 'linearizable');
-      expect([failure?.code, failure?.facts.get('leader')]).toEqual(['NOT_LEADER', '2']);
+      expect([failure?.code, failure?.details.get('leader')]).toEqual(['NOT_LEADER', '2']);
     },
   );
 });

@@ -153,7 +153,7 @@ describe('PartitionReader after a truncation', () => {
       const opened = { slot, stream, leaderEpoch: epoch };
       if (epoch === 2 && logEnd === 3) {
         const value = { epoch: leaderEpoch(1), endOffset: offset(1) };
-        return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
+        return send({ opened: [{ ...opened, result: { kind: 'diverging', value } }] });
       }
       const start = {
         epochStart: logEnd,
@@ -161,7 +161,7 @@ describe('PartitionReader after a truncation', () => {
         highWatermark: logEnd,
         logStart: offset(0),
       };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value: start } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value: start } }] });
       const added = [0, 1, 2].slice(logEnd);
       const bytes = Buffer.concat(added.map((baseOffset) => batch({ baseOffset, epoch })));
       const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(3), bytes: bytes.length };
@@ -217,7 +217,7 @@ describe('PartitionReader waiting on a follower', () => {
         highWatermark: logEnd,
         logStart: offset(0),
       };
-      send({ opened: [{ ...opened, answer: { kind: 'start', value: start } }] });
+      send({ opened: [{ ...opened, result: { kind: 'start', value: start } }] });
       if (logEnd > 0) return;
       const bytes = batch({ baseOffset: 0, epoch });
       const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(1), bytes: bytes.length };

@@ -16,7 +16,7 @@ const limit = { timeoutMs: 5_000 };
 /** Builds a group from a map of topic name to number of committed partitions. */
 function groupWith(commits: Readonly<Record<string, number>>): GroupState {
   const group = emptyGroup('g');
-  const commit = { offset: offset(7), leaderEpoch: leaderEpoch(1), note: '', committedAtMs: 0 };
+  const commit = { offset: offset(7), leaderEpoch: leaderEpoch(1), metadata: '', committedAtMs: 0 };
   for (const [name, count] of Object.entries(commits))
     for (let at = 0; at < count; at++)
       group.offsets.set(partitionKey(topicIdFor(name), at), commit);

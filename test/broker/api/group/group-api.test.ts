@@ -14,7 +14,12 @@ describe('GroupApi.fetchOffsets', () => {
     await committed;
     const { rpc, channel } = await serveGroups(shard, emptyImage);
     const { topicId, partition } = parsePartitionKey(key);
-    const list = { topicId, topic: '', partitions: [partition, partition], given: [] };
+    const list = {
+      topicId,
+      topic: '',
+      partitions: [partition, partition],
+      assignedGenerations: [],
+    };
     const request = { group: 'g', generation: 0, partitions: [list, list] };
     const call = channel.unary(groupService.fetchOffsets, request, { timeoutMs: 5_000 });
     expect((await rpc.settled(call)).offsets).toMatchObject([{ position: { offset: 7 } }]);

@@ -31,7 +31,8 @@ function joined(image: MetadataImage = emptyImage) {
     cancel: (error) => void errors.push(error),
   } as ClientStream<MemberResponse>;
   const shard = {
-    join: (_group: string, _member: unknown, given: MemberConnection) => (connection = given),
+    join: (_group: string, _member: unknown, assignedGenerations: MemberConnection) =>
+      (connection = assignedGenerations),
     heartbeat: (_group: string, _member: string, respond?: () => void) => respond?.(),
     reportOwned: (_group: string, { partitions }: { readonly partitions: Set<PartitionKey> }) => {
       owned.reports++;
@@ -94,7 +95,7 @@ describe('consumer group member stream', () => {
       topicId: '' as TopicId,
       topic: 'a',
       partitions: [partitionNumber(1)],
-      given: [],
+      assignedGenerations: [],
     };
     session.onRequest({ kind: 'owned', generation: 1, partitions: [held] });
     expect(owned.last).toEqual(new Set([partitionKey(topicIdFor('a'), 1)]));

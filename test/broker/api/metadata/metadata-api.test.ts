@@ -69,7 +69,7 @@ describe('WatchMetadata', () => {
       onMessage: (update) => updates.push(update),
       onClose: () => undefined,
     });
-    stream.send({ revision: revision(0), topics: [], takesParts: false, ...request });
+    stream.send({ revision: revision(0), topics: [], acceptsChunks: false, ...request });
     await rpc.time.advance(10);
     return { updates, stream };
   }
@@ -119,7 +119,7 @@ describe('WatchMetadata', () => {
         onClose: (error) => errors.push(error?.code),
       });
       stream.pause();
-      stream.send({ revision: revision(0), topics: [], takesParts: false });
+      stream.send({ revision: revision(0), topics: [], acceptsChunks: false });
       return stream;
     });
     await rpc.time.advance(10);
@@ -208,10 +208,10 @@ describe('WatchMetadata', () => {
     stream.send({
       revision: source.image.revision,
       topics: ['orders', 'other'],
-      takesParts: false,
+      acceptsChunks: false,
     });
     await rpc.time.advance(10);
-    stream.send({ revision: source.image.revision, topics: ['other'], takesParts: false });
+    stream.send({ revision: source.image.revision, topics: ['other'], acceptsChunks: false });
     await rpc.time.advance(10);
     expect(updates.map(({ isSnapshot, topics }) => [isSnapshot, topics.length])).toEqual([
       [true, 1],
@@ -223,7 +223,7 @@ describe('WatchMetadata', () => {
   it('sends newly subscribed topics even if another request arrives before the response', async () => {
     createTopic('other', 203);
     const { updates, stream } = await subscribe({ topics: ['orders'] });
-    const clientRevision = { revision: source.image.revision, takesParts: false };
+    const clientRevision = { revision: source.image.revision, acceptsChunks: false };
     stream.send({ ...clientRevision, topics: ['orders', 'other'] });
     stream.send({ ...clientRevision, topics: ['other'] });
     await rpc.time.advance(10);
@@ -253,7 +253,7 @@ describe('WatchMetadata', () => {
       await rpc.time.advance(10);
     }
     source.publish(after(source.image, record('topicDeleted', { topicId: topicId(uuid(200)) })));
-    stream.send({ revision: clientRevision, topics: [], takesParts: false });
+    stream.send({ revision: clientRevision, topics: [], acceptsChunks: false });
     await rpc.time.advance(10);
     stream.resume();
     await rpc.time.advance(100);

@@ -215,7 +215,7 @@ describe('fetching plain records', () => {
       nextOffset: 1,
       failure: { code: 'RECORD_TOO_LARGE', retriable: false },
     });
-    const from = Number(result?.failure?.facts.get('skipTo'));
+    const from = Number(result?.failure?.details.get('skipTo'));
     expect(await run(read(via(1), [0], { from }))).toMatchObject([{ values: ['after'] }]);
   });
 });

@@ -112,8 +112,11 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   it('does not keep an isolated leader from stepping down when given an offset beyond the log end', async () => {
     const { world, driver, proposals } = await startLeader({ semiSyncOnTimeout: 'degrade' });
     const all = { isr: nodes(1, 2, 3), semiSyncMembers: nodes(1, 2, 3) };
-    const facts = { ...all, partitionEpoch: partitionEpoch(2) };
-    driver.step({ kind: 'metadata', metadata: metadata(facts, { semiSyncOnTimeout: 'degrade' }) });
+    const details = { ...all, partitionEpoch: partitionEpoch(2) };
+    driver.step({
+      kind: 'metadata',
+      metadata: metadata(details, { semiSyncOnTimeout: 'degrade' }),
+    });
     for (const follower of [2, 3]) report(driver, follower, 1);
     const beyond = { ...request, endOffset: offset(1_000_000), timeoutMs: 10 };
     const reply = awaitStored(driver, beyond, world.clock, waiter());
@@ -240,12 +243,12 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   it('redirects to the leader when the partition is hosted elsewhere', async () => {
     const headers = { authorization: 'Bearer secret' };
     const error = await lookupError(headers, 'NOT_LEADER');
-    expect(error).toMatchObject({ code: 'NOT_LEADER', retriable: true, facts: { leader: '2' } });
+    expect(error).toMatchObject({ code: 'NOT_LEADER', retriable: true, details: { leader: '2' } });
   });
 
   /** Returns the error that a client gets when the partition lookup fails with `code`. */
   async function lookupError(headers: RpcHeaders, code: ErrorCode): Promise<unknown> {
-    const failure = createFailure(code, { facts: { leader: 2 } });
+    const failure = createFailure(code, { details: { leader: 2 } });
     const partitions = fakePartitions(() => ({ kind: 'failed', failure }));
     const rpc = apiFixture({ partitions, tokens: 'secret anna produce' });
     const channel = await rpc.start();

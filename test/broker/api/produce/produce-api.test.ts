@@ -87,7 +87,7 @@ describe('produce retries', () => {
         code: 'OFFSET_MISMATCH',
         maybeWritten: false,
         message: 'the log was expected to end at offset 1, but ends at 2',
-        facts: new Map([['logEndOffset', '2']]),
+        details: new Map([['logEndOffset', '2']]),
       },
     });
     expect(await send(1, 2)).toMatchObject({ value: { baseOffset: 2 } });

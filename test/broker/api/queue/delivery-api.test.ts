@@ -202,11 +202,11 @@ describe('acknowledge', () => {
         from: 'earliest',
         follow: true,
       })) {
-        const facts = headers.map((header): [string, string] => [
+        const details = headers.map((header): [string, string] => [
           header.key.slice(deadLetterHeaderPrefix.length),
           String(header.value),
         ]);
-        if (letters.push({ bytes: value?.length, ...Object.fromEntries(facts) }) === 3) break;
+        if (letters.push({ bytes: value?.length, ...Object.fromEntries(details) }) === 3) break;
       }
       expect(letters).toMatchObject([
         {

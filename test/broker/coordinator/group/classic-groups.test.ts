@@ -23,9 +23,9 @@ async function openShard(batches?: readonly Buffer[]) {
         classic.join(group, {
           member,
           isNew: true,
-          instance: '',
+          instanceId: '',
           clientId: '',
-          remoteHost: '',
+          clientHost: '',
           sessionTimeoutMs: 3_000,
           rebalanceTimeoutMs: 5_000,
           protocolType: 'consumer',
@@ -43,8 +43,8 @@ async function openShard(batches?: readonly Buffer[]) {
           })
           .then(({ assignment }) => assignment.toString()),
       ),
-    beat: (member: string, generation: number, instance = '') =>
-      loaded.settle(orCode(classic.heartbeat('g', { member, generation, instance }))),
+    beat: (member: string, generation: number, instanceId = '') =>
+      loaded.settle(orCode(classic.heartbeat('g', { member, generation, instanceId }))),
   };
 }
 
@@ -55,7 +55,7 @@ async function stableGroup() {
   const group = await openShard();
   const { join, sync, settle } = group;
   await group.afterDelay(join('x'));
-  await settle(Promise.all([join('y', { instance: 'i' }), join('x', again)]));
+  await settle(Promise.all([join('y', { instanceId: 'i' }), join('x', again)]));
   expect(await settle(Promise.all([sync('y', 2), sync('x', 2, 'x', 'y')]))).toEqual([
     'for y',
     'for x',
@@ -79,7 +79,7 @@ describe('classic groups', () => {
     expect(
       await settle(orCode(shard.classic.sync('g0', { member: 'x', generation: 1, assignments }))),
     ).toBe(full);
-    await settle(shard.removeMembers('g0', [{ member: 'x', instance: '' }]));
+    await settle(shard.removeMembers('g0', [{ member: 'x', instanceId: '' }]));
     expect(await afterDelay(join('x', large))).toMatchObject({ generation: 1 });
   });
 
@@ -120,7 +120,7 @@ describe('classic groups', () => {
 
   it('lets a static member restart without a rebalance, and fences its old process', async () => {
     const { join, sync, beat, settle } = await stableGroup();
-    expect(await settle(join('y2', { instance: 'i' }))).toMatchObject({ generation: 2 });
+    expect(await settle(join('y2', { instanceId: 'i' }))).toMatchObject({ generation: 2 });
     expect(await settle(sync('y2', 2))).toBe('for y');
     expect([await beat('x', 2), await beat('y', 2, 'i')]).toEqual([
       undefined,
@@ -130,7 +130,7 @@ describe('classic groups', () => {
 
   it('rebalances when a static member restarts with other topics', async () => {
     const { join, beat } = await stableGroup();
-    void join('y2', { instance: 'i', protocols: protocols('b', 'range') });
+    void join('y2', { instanceId: 'i', protocols: protocols('b', 'range') });
     expect(await beat('x', 2)).toBe('REBALANCE_IN_PROGRESS');
   });
 
@@ -206,8 +206,8 @@ describe('classic groups', () => {
     expect(joinNatively).toThrow('use the classic protocol');
     await settle(
       shard.removeMembers('g', [
-        { member: 'x', instance: '' },
-        { member: '', instance: 'i' },
+        { member: 'x', instanceId: '' },
+        { member: '', instanceId: 'i' },
       ]),
     );
     joinNatively();

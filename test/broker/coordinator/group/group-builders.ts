@@ -31,8 +31,8 @@ export function joinRequest(
 ): JoinRequest {
   return {
     member,
-    instance: '',
-    clientHost: '',
+    instanceId: '',
+    clientId: '',
     subscription: { topics, pattern: '' },
     sessionTimeoutMs: 10_000,
     assignor: '',

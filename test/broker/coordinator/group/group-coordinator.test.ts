@@ -81,7 +81,7 @@ describe('group coordinator', () => {
     expect(shardLedBy(2)).toThrow(
       expect.objectContaining({
         code: 'NOT_COORDINATOR',
-        facts: { leader: '2', address: 'localhost:9002' },
+        details: { leader: '2', address: 'localhost:9002' },
       }),
     );
   });
@@ -151,7 +151,10 @@ describe('group coordinator', () => {
   it('reloads its __groups partition after a failed write if the broker is still the leader', async () => {
     const { world, coordinator, committed } = await activeCoordinator();
     const commit = commitRequest('', 0, 8);
-    const offsets = commit.offsets.map((entry) => ({ ...entry, note: 'x'.repeat(9 * 2 ** 20) }));
+    const offsets = commit.offsets.map((entry) => ({
+      ...entry,
+      metadata: 'x'.repeat(9 * 2 ** 20),
+    }));
     const failed = coordinator.shardFor('g').commit('g', { ...commit, offsets });
     await expect(world.run(failed)).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
     await world.settle(1_000);

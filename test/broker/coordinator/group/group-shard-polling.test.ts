@@ -10,9 +10,9 @@ async function openShard(batches?: readonly Buffer[]) {
       loaded.shard.poll('g', {
         member,
         epoch,
-        instance: '',
+        instanceId: '',
         clientId: '',
-        remoteHost: '',
+        clientHost: '',
         ...changes,
       }),
     );
@@ -68,12 +68,12 @@ describe('KIP-848 members', () => {
 
   it('take over an instance ID and its partitions only after its member has left', async () => {
     const { poll, join } = await openShard();
-    const instance = { instance: 'i' };
-    const { epoch, assigned } = await join('x', instance);
-    expect(await orCode(join('x2', instance))).toBe('UNRELEASED_INSTANCE_ID');
-    expect(await poll('x', -2, { ...instance, topics: [] })).toMatchObject({ epoch: -2 });
-    expect(await join('x2', instance)).toMatchObject({ assigned });
-    expect(await orCode(poll('x', epoch, instance))).toBe('FENCED_INSTANCE_ID');
+    const instanceId = { instanceId: 'i' };
+    const { epoch, assigned } = await join('x', instanceId);
+    expect(await orCode(join('x2', instanceId))).toBe('UNRELEASED_INSTANCE_ID');
+    expect(await poll('x', -2, { ...instanceId, topics: [] })).toMatchObject({ epoch: -2 });
+    expect(await join('x2', instanceId)).toMatchObject({ assigned });
+    expect(await orCode(poll('x', epoch, instanceId))).toBe('FENCED_INSTANCE_ID');
   });
 
   it('share a group with native members', async () => {

@@ -112,9 +112,9 @@ describe('group coordinator under a write backlog', () => {
   ])('does not assign its old topics to %s that changed its subscription', async (_, name) => {
     const both = imageWithTopics({ a: 4, b: 2 });
     const { time, log, shard } = await loadShard([], () => both, 0);
-    shard.join('g', joinRequest('first', ['a'], { instance: 'one' }), new FakeConnection());
+    shard.join('g', joinRequest('first', ['a'], { instanceId: 'one' }), new FakeConnection());
     const connection = new FakeConnection();
-    shard.join('g', joinRequest(name, ['b'], { instance: 'one' }), connection);
+    shard.join('g', joinRequest(name, ['b'], { instanceId: 'one' }), connection);
     await time.advance(1);
     log.acknowledge();
     expect(connection.assignments.map(([, held]) => held)).toEqual([2]);

@@ -93,8 +93,8 @@ describe('group coordinator for one __groups partition', () => {
     const { time, log, shard, failures } = await loadShard();
     log.failure = failure;
     const commit = commitRequest('', 0, 7);
-    const note = 'x'.repeat(9 * 1024 * 1024);
-    const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, note })) };
+    const metadata = 'x'.repeat(9 * 1024 * 1024);
+    const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, metadata })) };
     const committing = [commit, long, commit].map((entry, at) => shard.commit(`g${at}`, entry));
     const outcomes = await time.complete(Promise.allSettled(committing), 1_000);
     const rejected = { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } };
@@ -219,12 +219,12 @@ describe('group coordinator for one __groups partition', () => {
   it('splits a large offset commit or group deletion across batches', async () => {
     const { time, log, shard, failures } = await loadShard();
     const group = 'g'.repeat(255);
-    const note = 'n'.repeat(4_096);
+    const metadata = 'n'.repeat(4_096);
     const offsets = Array.from({ length: 24_000 }, (_, at) => ({
       partition: partitionKey(topicIdFor('a'), at),
       offset: offset(at),
       leaderEpoch: leaderEpoch(1),
-      note: at < 2_500 ? note : '',
+      metadata: at < 2_500 ? metadata : '',
       committedAtMs: 0,
     }));
     const committed = shard.commit(group, { member: '', generation: 0, offsets });
@@ -347,7 +347,7 @@ describe('group coordinator limits', () => {
     // A stream delivers all buffered joins in one tick, and each rewrites the whole member.
     const joinRepeatedly = (): void => {
       for (let at = 0; at < 200; at++)
-        shard.join('g', joinRequest('m1', names, { clientHost: `${at}` }), connection);
+        shard.join('g', joinRequest('m1', names, { clientId: `${at}` }), connection);
     };
     expect(joinRepeatedly).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
     await time.advance(1);

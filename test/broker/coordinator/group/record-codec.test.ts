@@ -17,11 +17,11 @@ describe('group record codec', () => {
       group: 'g',
       member: {
         member: 'm',
-        instance: '',
-        clientHost: '',
+        instanceId: '',
+        clientId: '',
         subscription: { topics: ['a'], pattern: '' },
         sessionTimeoutMs: 10_000,
-        held: new Map(keys.map((key) => [key, { given: 1, revoked: undefined }])),
+        held: new Map(keys.map((key) => [key, { assignedGeneration: 1, revoked: undefined }])),
         target: new Set(keys),
       },
     };

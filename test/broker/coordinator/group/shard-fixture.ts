@@ -114,5 +114,5 @@ export function orCode<Result>(response: Promise<Result>): Promise<Result | Erro
 
 export function commitRequest(member: string, generation: number, at: number) {
   const one = { partition: key, offset: offset(at), leaderEpoch: leaderEpoch(1) };
-  return { member, generation, offsets: [{ ...one, note: '', committedAtMs: 0 }] };
+  return { member, generation, offsets: [{ ...one, metadata: '', committedAtMs: 0 }] };
 }

@@ -6,7 +6,7 @@ function heartbeat(member: string, fields: Partial<ShareHeartbeat> = {}): ShareH
   return {
     member,
     clientId: '',
-    remoteHost: '',
+    clientHost: '',
     sessionTimeoutMs: 2_000,
     topics: ['a', 'missing'],
     mayJoin: true,
@@ -47,8 +47,8 @@ describe('ShareGroups', () => {
     const { shard, settle } = await loadShard();
     const consumer = {
       member: 'c',
-      instance: '',
-      clientHost: '',
+      instanceId: '',
+      clientId: '',
       subscription: { topics: ['a'], pattern: '' },
       sessionTimeoutMs: 2_000,
       assignor: '',

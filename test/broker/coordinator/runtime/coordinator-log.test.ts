@@ -130,8 +130,8 @@ describe('a group coordinator backed by a real partition log', () => {
     const connection = new FakeConnection();
     shard.join('g', joinRequest('m1', ['a']), connection);
     const commit = commitRequest('m1', 1, 7);
-    const note = 'x'.repeat(7 * 2 ** 20);
-    const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, note })) };
+    const metadata = 'x'.repeat(7 * 2 ** 20);
+    const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, metadata })) };
     const commits = Array.from({ length: 5 }, () => shard.commit('g', long));
     const outcomes = await world.run(Promise.allSettled(commits));
     expect([failures, connection.ended]).toEqual([[], undefined]);
@@ -154,7 +154,7 @@ describe('a group coordinator backed by a real partition log', () => {
     const { world, driver, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
     const commit = commitRequest('', 0, 7);
-    const offsets = commit.offsets.map((entry) => ({ ...entry, note: 'x'.repeat(200_000) }));
+    const offsets = commit.offsets.map((entry) => ({ ...entry, metadata: 'x'.repeat(200_000) }));
     for (const _ of 'ab') await world.run(shard.commit('g', { ...commit, offsets }));
     expect(driver.log.isInMemory(offset(0))).toBe(true);
     const order: string[] = [];

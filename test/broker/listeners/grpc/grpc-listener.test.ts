@@ -84,7 +84,7 @@ describe('gRPC listener with hostile input', () => {
   });
 
   it('rejects partition lists that exceed the limit only in total', async () => {
-    const list = { ...named, partitions: times(60_000, named.partition), given: [] };
+    const list = { ...named, partitions: times(60_000, named.partition), assignedGenerations: [] };
     const request = { group: 'g', generation: 0, partitions: [list, list] };
     const call = channel.unary(groupService.fetchOffsets, request, { timeoutMs });
     expect(await failure(rpc, call)).toMatchObject({ code: 'INVALID_REQUEST' });
@@ -105,9 +105,9 @@ describe('gRPC listener with hostile input', () => {
   });
 
   it('rejects control characters in a member ID, instance ID or client host', async () => {
-    const hello = { group: 'g', member: 'm', instance: '', assignor: '', clientHost: '' };
+    const hello = { group: 'g', member: 'm', instanceId: '', assignor: '', clientId: '' };
     const more = { topics: [], topicPattern: '', sessionTimeoutMs: 0, generation: 0 };
-    for (const name of ['member', 'instance', 'clientHost'] as const) {
+    for (const name of ['member', 'instanceId', 'clientId'] as const) {
       const closedWith: unknown[] = [];
       const stream = channel.stream(groupService.join, {
         onMessage() {},

@@ -60,7 +60,7 @@ describe('Produce request validation', () => {
       { records, batchBytes: 0 },
       `has ${length} bytes; expected 0`,
     ],
-  ])('rejects a write with %s and explains why', async (_, write, why, batches = [bytes]) => {
+  ])('rejects a write with %s and explains why', async (_, write, reason, batches = [bytes]) => {
     const { driver } = await startLeader();
     const rpc = apiFixture({ partitions: singlePartition(driver) });
     const channel = await rpc.start();
@@ -72,7 +72,7 @@ describe('Produce request validation', () => {
     const outcome = reply.partitions[0]?.outcome;
     const failure = outcome?.kind === 'failure' ? outcome.value : undefined;
     expect(failure?.code).toBe('INVALID_REQUEST');
-    expect(failure?.message).toContain(why);
+    expect(failure?.message).toContain(reason);
     expect(driver.log.endOffset).toBe(1);
   });
 });

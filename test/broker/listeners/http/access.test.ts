@@ -40,8 +40,8 @@ describe('web console access', () => {
     expect(consoleAccess(createNodeConfig({ ...withTokens, 'insecure-listen': 'true' })).kind).toBe(
       'on',
     );
-    expect(consoleAccess(createNodeConfig({ ...open, dashboard: 'on' })).kind).toBe('on');
-    expect(consoleAccess(createNodeConfig({ dashboard: 'off' })).kind).toBe('off');
+    expect(consoleAccess(createNodeConfig({ ...open, console: 'on' })).kind).toBe('on');
+    expect(consoleAccess(createNodeConfig({ console: 'off' })).kind).toBe('off');
   });
 
   it('recognizes only loopback names and addresses as a loopback Host', () => {
@@ -107,7 +107,7 @@ describe('HTTP access control of a node', () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
     const settings = singleNodeConfig(data, {
       ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
-      ...{ 'insecure-listen': 'true', dashboard: 'on' },
+      ...{ 'insecure-listen': 'true', console: 'on' },
     });
     const runtime = createNodeRuntime(settings);
     const server = runtime.createHttpServer();

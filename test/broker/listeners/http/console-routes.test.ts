@@ -73,7 +73,7 @@ describe('web console API', () => {
 
   it('rejects reads that a browser makes for another site', async () => {
     await using cluster = await startCluster({ nodes: 1 });
-    const url = `http://${cluster.dashboards[0]}/api/session`;
+    const url = `http://${cluster.httpAddresses[0]}/api/session`;
     const statuses = ['cross-site', 'same-site', 'same-origin', 'none'].map(
       async (site) =>
         (await fetch(url, { method: 'HEAD', headers: { 'sec-fetch-site': site } })).status,
@@ -91,7 +91,7 @@ describe('web console API', () => {
     await using cluster = await startCluster({ nodes: 1, settings });
     const statuses = ['records', 'value', 'session'].map(
       async (name) =>
-        (await fetch(`http://${cluster.dashboards[0]}/api/${name}`, { method: 'HEAD' })).status,
+        (await fetch(`http://${cluster.httpAddresses[0]}/api/${name}`, { method: 'HEAD' })).status,
     );
     expect(await Promise.all(statuses)).toEqual([403, 403, 403]);
   });
@@ -126,7 +126,7 @@ describe('web console API', () => {
   it('marks the feed of a controller-only node as stale when it loses its quorum', async () => {
     const settings = { roles: 'controller', 'election-ms': '200' };
     await using cluster = await startCluster({ nodes: 2, settings });
-    const [address = ''] = cluster.dashboards;
+    const [address = ''] = cluster.httpAddresses;
     expect(await firstState(address, ({ controller }) => controller !== null)).toMatchObject({
       isStale: false,
     });
@@ -148,7 +148,7 @@ describe('web console actions', () => {
     ) =>
       new Promise((resolve, reject) => {
         request(
-          `http://${cluster.dashboards[0]}/api/actions/create-topic`,
+          `http://${cluster.httpAddresses[0]}/api/actions/create-topic`,
           { method, headers },
           (response) => resolve(response.resume().statusCode),
         )

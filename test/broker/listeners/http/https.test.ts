@@ -29,7 +29,7 @@ beforeEach(async () => {
   writeFileSync(join(folder, 'tokens'), [...lines, 'cert:CN=both-uses other read'].join('\n'));
   copyFileSync(pem('authority'), join(folder, 'ca.pem'));
   const settings = singleNodeConfig(join(folder, 'data'), {
-    ...{ 'http-listen': '0.0.0.0:0', dashboard: 'on', 'tokens-file': join(folder, 'tokens') },
+    ...{ 'http-listen': '0.0.0.0:0', console: 'on', 'tokens-file': join(folder, 'tokens') },
     ...{ 'tls-cert': join(folder, 'node.pem'), 'tls-key': join(folder, 'node.key') },
     'tls-ca': join(folder, 'ca.pem'),
   });

@@ -39,7 +39,7 @@ describe('Kafka error mapping', () => {
   });
 
   it('names the resource on which a permission is missing', () => {
-    const denial = createFailure('PERMISSION_DENIED', { facts: { resourceType: 'topic' } });
+    const denial = createFailure('PERMISSION_DENIED', { details: { resourceType: 'topic' } });
     expect(groupError(denial).errorCode).toBe(kafkaErrors.TOPIC_AUTHORIZATION_FAILED);
     expect(groupError(failureToError(denial))).toEqual(groupError(denial));
   });

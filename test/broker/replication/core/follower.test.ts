@@ -47,7 +47,7 @@ describe('follower connecting to its leader', () => {
     const effects = diverged(state, 1, 3);
     expect(effectsOfKind(effects, 'halt')).toHaveLength(1);
     expect(effectsOfKind(effects, 'truncate')).toEqual([]);
-    expect(state.role).toMatchObject({ kind: 'stopped', why: 'halted' });
+    expect(state.role).toMatchObject({ kind: 'stopped', reason: 'halted' });
   });
 
   it('resets a log that starts beyond the end of an uncleanly elected leader', () => {

@@ -241,7 +241,7 @@ describe('a leader that its followers cannot reach', () => {
       const effects = tick(state, 5_001);
       expect(effectsOfKind(effects, 'propose')).toMatchObject([{ proposal: { offeredTo: 2 } }]);
       expect(effectsOfKind(effects, 'event')[0]?.event).toMatchObject({
-        evidence: [{ storedEnd: 1 }, { storedEnd: 1 }],
+        details: [{ storedEnd: 1 }, { storedEnd: 1 }],
       });
       expect(reportedEnds(state)).toEqual([1, 1]);
     },

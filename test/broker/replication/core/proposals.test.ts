@@ -57,7 +57,7 @@ function removedWith(lateMs: number): number | undefined {
     report(state, 2, written);
     report(state, 3, Math.max(0, written - lateMs / 100));
     const [event] = events(tick(state, written * 100, 100));
-    if (event?.event === 'isr-shrink-proposed') return event.evidence[0]?.lagMs;
+    if (event?.event === 'isr-shrink-proposed') return event.details[0]?.lagMs;
   }
   return undefined;
 }
@@ -108,7 +108,7 @@ describe('leader requesting ISR changes', () => {
         event: 'isr-shrink-proposed',
         removed: [3],
         logEnd: 2,
-        evidence: [{ storedEnd: 1, lagMs: 5_001 }],
+        details: [{ storedEnd: 1, lagMs: 5_001 }],
       },
     ]);
   });
@@ -178,7 +178,7 @@ describe('leader requesting ISR changes', () => {
 });
 
 describe('reason given for an ISR change', () => {
-  it('names a lagging follower, with its lag in time and records as evidence', () => {
+  it('names a lagging follower, with its lag in time and records as details', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
@@ -189,9 +189,9 @@ describe('reason given for an ISR change', () => {
     tick(state, 4_000, 4_000);
     const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
     if (proposed === undefined) throw new Error('nothing was proposed');
-    const { reason, evidence } = proposalReason(state, proposed.proposal);
+    const { reason, details } = proposalReason(state, proposed.proposal);
     expect(reason).toBe('node 3 has fallen behind');
-    expect(Object.fromEntries(evidence)).toEqual({
+    expect(Object.fromEntries(details)).toEqual({
       'behindMs.3': '6000',
       'behindRecords.3': '1',
     });
@@ -203,9 +203,9 @@ describe('reason given for an ISR change', () => {
     report(state, 2, 2);
     const [proposed] = effectsOfKind(tick(state, 6_000), 'propose');
     if (proposed === undefined) throw new Error('nothing was proposed');
-    const { reason, evidence } = proposalReason(state, proposed.proposal);
+    const { reason, details } = proposalReason(state, proposed.proposal);
     expect(reason).toBe('nodes 2 and 3 have fallen behind');
-    expect([2, 3].map((node) => evidence.get(`behindRecords.${node}`))).toEqual(['3', undefined]);
+    expect([2, 3].map((node) => details.get(`behindRecords.${node}`))).toEqual(['3', undefined]);
   });
 
   it('names a follower that has caught up', () => {

@@ -48,7 +48,7 @@ describe('follower on a slow disk', () => {
   ): void {
     const highWatermark = offset(0);
     const value = { from: logEnd, epochStart: offset(0), highWatermark, logStart: offset(0) };
-    send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
+    send({ opened: [{ slot, stream, leaderEpoch: epoch, result: { kind: 'start', value } }] });
     for (let at = Number(logEnd); at < records; at++) {
       const bytes = batch({ baseOffset: at, payload: 1_200, epoch: 1 });
       const entry = { slot, stream, leaderEpoch: epoch, baseOffset: offset(at), highWatermark };
@@ -131,7 +131,7 @@ describe('follower record deletions', () => {
       ({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
         const none = offset(0);
         const value = { from: logEnd, epochStart: none, highWatermark: none, logStart: offset(0) };
-        send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
+        send({ opened: [{ slot, stream, leaderEpoch: epoch, result: { kind: 'start', value } }] });
         for (let at = 0; at < 6; at++) {
           const bytes = batch({ baseOffset: at, payload: 100, epoch: 1 });
           const entry = { slot, stream, leaderEpoch: epoch, baseOffset: offset(at) };

@@ -57,7 +57,7 @@ describe('leader-side replication flow control and errors', () => {
       world.disk.faults.add(allOf(onOperation('read'), nth(1)), failWith('EIO'));
       const link = dial(2);
       const responses = () =>
-        link.frames.flatMap(({ opened }) => opened.map((item) => item.answer?.kind));
+        link.frames.flatMap(({ opened }) => opened.map((item) => item.result?.kind));
       link.open({ incarnation: 2, stream: 2, logEnd });
       await world.settle();
       expect(responses().at(-1)).toBe('refused');
@@ -234,12 +234,12 @@ describe("a follower's replication request that arrives before the election resu
   async function openedDuringElection(epoch: number) {
     const { world, driver, dial } = await startLeaderWithLinks();
     const setLeader = async (leader: number | undefined): Promise<void> => {
-      const facts = {
+      const details = {
         leader: leader === undefined ? undefined : nodeId(leader),
         leaderEpoch: leaderEpoch(2),
         partitionEpoch: partitionEpoch(leader === undefined ? 10 : 11),
       };
-      driver.step({ kind: 'metadata', metadata: { ...metadata(), ...facts } });
+      driver.step({ kind: 'metadata', metadata: { ...metadata(), ...details } });
       await world.settle();
     };
     await setLeader(undefined);
@@ -280,7 +280,7 @@ describe("a follower's replication request that arrives before the election resu
       const link = dial(3);
       link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch: 1 });
       await world.settle();
-      expect(link.frames).toMatchObject([{ opened: [{ answer: { kind: 'refused' } }] }]);
+      expect(link.frames).toMatchObject([{ opened: [{ result: { kind: 'refused' } }] }]);
     },
   );
 
@@ -392,7 +392,7 @@ describe('leader-side replication after a record deletion', () => {
     const { frames, open } = dial(2);
     open({ incarnation: 12, stream: 1, logEnd: 2 });
     await world.settle(1_000);
-    const responses = frames.flatMap(({ opened }) => opened).map(({ answer }) => answer);
+    const responses = frames.flatMap(({ opened }) => opened).map(({ result }) => result);
     expect(responses).toEqual([{ kind: 'reset', value: { logStart: 4 } }]);
   });
 });
@@ -422,7 +422,7 @@ describe('leader-side replication when records are deleted during a disk read', 
     const { frames, resume } = await deleteDuringRead();
     await resume();
     const responses = frames.flatMap(({ opened }) => opened);
-    expect(responses.map(({ answer }) => answer?.kind)).toEqual(['start', 'refused']);
+    expect(responses.map(({ result }) => result?.kind)).toEqual(['start', 'refused']);
   });
 
   it('keeps serving a stream that the follower has opened since', async () => {
@@ -431,7 +431,7 @@ describe('leader-side replication when records are deleted during a disk read', 
     await resume();
     await produce();
     const responses = frames.flatMap(({ opened }) => opened);
-    expect(responses.map(({ answer }) => answer?.kind)).toEqual(['start', 'start']);
+    expect(responses.map(({ result }) => result?.kind)).toEqual(['start', 'start']);
     expect(frames.flatMap(({ batches }) => batches)).toMatchObject([{ stream: 2, baseOffset: 2 }]);
   });
 });

@@ -24,7 +24,7 @@ const inEpoch2 = (change: number, overrides: Parameters<typeof state>[1]) => ({
 export const created = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3])));
 export const opened = after(
   created,
-  record('roundOpened', inEpoch2(2, { leader: undefined, roundPurpose: 'leader-lost' })),
+  record('electionStarted', inEpoch2(2, { leader: undefined, electionCause: 'leader-lost' })),
 );
 
 export function electedWith(leader: number, isr: readonly number[]): MetadataImage {

@@ -23,7 +23,7 @@ export async function startFollower() {
         highWatermark: offset(0),
         logStart: offset(0),
       };
-      send({ opened: [{ ...entry(), answer: { kind: 'start', value } }] });
+      send({ opened: [{ ...entry(), result: { kind: 'start', value } }] });
     },
     ({ logEnd, storedEnd }) => void reports.push({ logEnd, storedEnd }),
   );

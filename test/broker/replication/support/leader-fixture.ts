@@ -29,9 +29,9 @@ export async function startLeader(
   limits: Partial<LogLimits> = {},
 ) {
   const { world, driver, proposals } = await startReplica(1, endpoint, limits);
-  const facts = metadata({ isr: nodes(1, 3) }, settings);
-  const replicas = facts.replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 2 }));
-  driver.step({ kind: 'metadata', metadata: { ...facts, replicas } });
+  const details = metadata({ isr: nodes(1, 3) }, settings);
+  const replicas = details.replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 2 }));
+  driver.step({ kind: 'metadata', metadata: { ...details, replicas } });
   openFollowers(driver);
   /** Produces one batch, as a view into a request buffer that is `padding` bytes larger. */
   const produce = async (count = 1, payload = 10, padding = 0, timestamp = 1): Promise<void> => {
@@ -142,7 +142,7 @@ export async function startLeaderWithLinks(limits: Partial<LogLimits> = {}) {
       };
       return { payloads: () => waiting.flatMap(({ payload }) => payload), resume };
     };
-    const responses = () => frames.flatMap(({ opened }) => opened.map((item) => item.answer?.kind));
+    const responses = () => frames.flatMap(({ opened }) => opened.map((item) => item.result?.kind));
     return {
       frames,
       responses,

@@ -74,7 +74,9 @@ beforeAll(async () => {
 async function attempt(row: Row, caller: Caller): Promise<string> {
   const outcome = await row
     .send(node, caller)
-    .catch((caught: HighwaterError) => `${caught.code} ${caught.message} ${inspect(caught.facts)}`);
+    .catch(
+      (caught: HighwaterError) => `${caught.code} ${caught.message} ${inspect(caught.details)}`,
+    );
   const text = typeof outcome === 'string' ? outcome : JSON.stringify(outcome, readable);
   expect(text).not.toMatch(secrets);
   return text;

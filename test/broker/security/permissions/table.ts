@@ -97,17 +97,19 @@ const read = { ...orders, offset: offset(0), maxBytes: 1_000 };
 const write = { ...orders, batchBytes: 0, records: [{ value: Buffer.from('x'), headers: [] }] };
 const commit = {
   group: 'billing',
-  offsets: [{ ...orders, position: { offset: offset(0), leaderEpoch: leaderEpoch(0) }, note: '' }],
+  offsets: [
+    { ...orders, position: { offset: offset(0), leaderEpoch: leaderEpoch(0) }, metadata: '' },
+  ],
 };
 const hello = {
   group: 'native',
   member: 'm',
-  instance: '',
+  instanceId: '',
   topics: ['orders'],
   topicPattern: '',
   assignor: '',
   sessionTimeoutMs: 10_000,
-  clientHost: '',
+  clientId: '',
   generation: 0,
 };
 const transaction = {
@@ -354,7 +356,7 @@ const grpcRows = [
   grpc(adminService.reassignPartition, { topic: 'absent' }, 'alter cluster'),
   grpc(adminService.changeVoter, { ...absentNode, remove: true }, 'alter cluster'),
   grpc(adminService.transferController, absentNode, 'alter cluster'),
-  grpc(adminService.finaliseFeatures, {}, 'alter cluster'),
+  grpc(adminService.finalizeFeatures, {}, 'alter cluster'),
   listing(
     'orders',
     grpc(adminService.watchEvents, {}, 'describe cluster', 'describe topic orders'),
@@ -582,7 +584,7 @@ const reset = 'group=billing&topic=orders&to=earliest';
 const aclForm = 'principal=absent&permission=allow&operation=describe&resourceType=cluster';
 
 const httpRows = [
-  ...['/', '/dashboard/', '/healthz', '/readyz'].map((path) => open(http(path))),
+  ...['/', '/console/', '/healthz', '/readyz'].map((path) => open(http(path))),
   listing('topic="orders"', http('/metrics', 'describe topic orders')),
   listing('orders', http('/api/live', 'describe topic orders')),
   http('/api/session'),

@@ -364,7 +364,7 @@ describe('write-ahead journal on a full or failing disk', () => {
     const full = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
     await expect(world.start()).rejects.toMatchObject({
       code: 'DISK_FULL',
-      facts: { path: '/data' },
+      details: { path: '/data' },
     });
     world.kill();
     full.remove();

@@ -293,7 +293,7 @@ describe('storage startup with missing files', () => {
     await world.run(fs.makeDirectory('/data/quarantine'));
     const name = logName(keyOf(0));
     await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-1`));
-    await expect(world.start()).rejects.toMatchObject({ facts: { logs: '1' } });
+    await expect(world.start()).rejects.toMatchObject({ details: { logs: '1' } });
   });
 
   it('succeeds when the operator has quarantined all logs', async () => {

@@ -23,11 +23,9 @@ describe('console event timeline', () => {
   });
 
   it('labels an ISR change as growing or shrinking', () => {
-    const evidence = { before: '1,2,3', isr: '1,2' };
-    expect(formatEventKind({ ...event(1), kind: 'isr-changed', evidence })).toBe('ISR shrank');
+    const details = { before: '1,2,3', isr: '1,2' };
+    expect(formatEventKind({ ...event(1), kind: 'isr-changed', details })).toBe('ISR shrank');
     const ofMany = { before: '1,3 or 2,3', isr: '1,3,2 or 2,3,1' };
-    expect(formatEventKind({ ...event(1), kind: 'isr-changed', evidence: ofMany })).toBe(
-      'ISR grew',
-    );
+    expect(formatEventKind({ ...event(1), kind: 'isr-changed', details: ofMany })).toBe('ISR grew');
   });
 });

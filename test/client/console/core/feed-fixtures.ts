@@ -62,6 +62,6 @@ export function event(sequence: number): EventRow {
     kind: 'leader-elected',
     subject: `orders/${sequence}`,
     reason: 'leader-lost',
-    evidence: {},
+    details: {},
   };
 }

@@ -41,7 +41,7 @@ describe('links to the web consoles of other nodes', () => {
   });
 
   it('do not count as reachable behind a tunnel, port mapping or proxy', () => {
-    for (const host of ['localhost:8080', '127.0.0.1:9094', 'dashboard.example.org'])
+    for (const host of ['localhost:8080', '127.0.0.1:9094', 'console.example.org'])
       expect(find(host, () => '0.0.0.0:9094').areReachable, host).toBe(false);
   });
 

@@ -5,7 +5,7 @@ import {
   encodeFinished,
   maxLookAhead,
 } from '../../../../client/consumer/core/finished-records.ts';
-import { formatCommitNote } from '../../../../client/consumer/offset-committer.ts';
+import { formatCommitMetadata } from '../../../../client/consumer/offset-committer.ts';
 
 describe('finished-record encoding', () => {
   it('round-trips any records within the look-ahead limit', () => {
@@ -23,12 +23,12 @@ describe('finished-record encoding', () => {
     );
   });
 
-  it('drops the newest records rather than exceed the note limit', () => {
+  it('drops the newest records rather than exceed the metadata limit', () => {
     const records = Array.from({ length: 2_000 }, (_, at) => [at, at] as const);
     const text = encodeFinished(new Map(records));
-    expect(formatCommitNote(100_000, { epoch: 1e14, from: 1e14 }, text).length).toBeLessThanOrEqual(
-      4_096,
-    );
+    expect(
+      formatCommitMetadata(100_000, { epoch: 1e14, from: 1e14 }, text).length,
+    ).toBeLessThanOrEqual(4_096);
     const kept = [...decodeFinished(text)];
     expect(kept.length).toBeGreaterThan(300);
     expect(kept).toEqual(records.slice(0, kept.length));

@@ -9,7 +9,7 @@ describe('cluster event history', () => {
       kind: n % 2 === 0 ? 'isr-changed' : 'leader-elected',
       subject: `t/${n % 3}`,
       reason: 'x',
-      evidence: { n },
+      details: { n },
     }) as const;
 
   it('pages from any sequence number and filters by kind and subject', () => {

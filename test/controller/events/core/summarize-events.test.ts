@@ -10,13 +10,13 @@ const elected = (subject: string, leader: number, epoch = 2): EventDraft => ({
   kind: 'leader-elected',
   subject,
   reason: 'leader-lost',
-  evidence: { leader, leaderEpoch: epoch },
+  details: { leader, leaderEpoch: epoch },
 });
 const fenced: EventDraft = {
   kind: 'broker-fenced',
   subject: 'broker 2',
   reason: 'silent',
-  evidence: {},
+  details: {},
 };
 
 describe('summarizeEvents', () => {
@@ -29,7 +29,7 @@ describe('summarizeEvents', () => {
         kind: 'leader-elected',
         subject: '52 partitions, such as orders/0',
         reason: 'leader-lost',
-        evidence: {
+        details: {
           partitions: 'orders/0-49, audit/3+5',
           leader: '1 or 2',
           leaderEpoch: '0 or 1 or 2 or others',
@@ -48,14 +48,14 @@ describe('summarizeEvents', () => {
     const events = Array.from({ length: 5_000 }, (_, n) => elected(`topic-${n}/0`, 1));
     const [event, ...others] = summarizeEvents(events);
     expect(others).toEqual([]);
-    const names = String(event?.evidence['partitions']);
+    const names = String(event?.details['partitions']);
     expect(names.length).toBeLessThan(600);
     expect(names).toMatch(/^topic-0\/0, .* and \d+ more topics$/);
   });
 
   it('shortens the partition list for thousands of non-contiguous partitions', () => {
     const events = Array.from({ length: 30_000 }, (_, n) => elected(`orders/${3 * n}`, 1));
-    const names = String(summarizeEvents(events)[0]?.evidence['partitions']);
+    const names = String(summarizeEvents(events)[0]?.details['partitions']);
     expect(names.length).toBeLessThan(600);
     expect(names).toMatch(/^orders\/0\+3\+6.*\d\+…$/);
   });

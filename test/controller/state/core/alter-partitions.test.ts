@@ -56,7 +56,7 @@ describe('AlterPartitions: ISR changes', () => {
     ['UNKNOWN_TOPIC', { topicId: topicId(uuid(4444)) }],
     ['INVALID_REQUEST', { isr: [{ nodeId: nodeId(2), brokerEpoch: brokerEpoch(4) }] }],
     ['INVALID_REQUEST', { isr: [] }],
-    ['STALE_PARTITION_EPOCH', { handedOverTo: nodeId(2) }],
+    ['STALE_PARTITION_EPOCH', { transferredTo: nodeId(2) }],
   ])('returns %s and changes nothing for %o', (code, change, as) => {
     const world = worldWithTopic();
     const before = world.image;
@@ -133,11 +133,11 @@ describe('AlterPartitions: ISR changes', () => {
     expect(world.partition('orders')).toMatchObject({ isr: [1, 4, 2], elr: [] });
   });
 
-  it('emits an event with the reason and evidence from the leader, unless nothing changed', () => {
+  it('emits an event with the reason and details from the leader, unless nothing changed', () => {
     const world = worldWithTopic();
     const before = world.events.length;
-    const why = { reason: 'lags', evidence: new Map([['lagMs', '900']]) };
-    world.propose(world.proposal('orders', [1, 2], why));
+    const reason = { reason: 'lags', details: new Map([['lagMs', '900']]) };
+    world.propose(world.proposal('orders', [1, 2], reason));
     world.propose(world.proposal('orders', [2, 1]));
     world.propose(world.proposal('orders', [1, 3]));
     world.propose(world.proposal('orders', [1, 3], { semiSync: 'open', semiSyncReplicas: 2 }));
@@ -146,15 +146,15 @@ describe('AlterPartitions: ISR changes', () => {
       {
         kind: 'isr-changed',
         reason: 'lags',
-        evidence: { lagMs: '900', before: '1,2,3', isr: '1,2' },
+        details: { lagMs: '900', before: '1,2,3', isr: '1,2' },
       },
-      { kind: 'isr-changed', evidence: { isr: '1,3' } },
+      { kind: 'isr-changed', details: { isr: '1,3' } },
       {
         kind: 'semi-sync-changed',
         reason: 'updated the replicas that elections must consult for semi-sync writes',
-        evidence: { semiSyncMembers: '1,3', k: 2 },
+        details: { semiSyncMembers: '1,3', semiSyncReplicas: 2 },
       },
-      { kind: 'round-opened', reason: 'a write failed' },
+      { kind: 'election-started', reason: 'a write failed' },
     ]);
   });
 
@@ -276,7 +276,7 @@ describe('controller handling a leader that offers to step down', () => {
     const world = yieldTo(3);
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({ leader: 3, isr: [3], elr: [2, 1] });
-    const opened = world.events.find(({ kind }) => kind === 'round-opened');
+    const opened = world.events.find(({ kind }) => kind === 'election-started');
     expect(opened?.reason).toBe('broker 1 yields leadership because its followers cannot reach it');
   });
 
@@ -326,7 +326,7 @@ describe('controller handling a leader that offers to step down', () => {
     let seconds = 0;
     for (; world.partition('orders').successor === undefined && seconds < 3_600; seconds += 30)
       leaderAfter(world, 30_000);
-    world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(1) }));
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(1) }));
     elect();
     return seconds;
   }

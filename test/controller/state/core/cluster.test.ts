@@ -23,29 +23,32 @@ describe('decideProducerIds', () => {
 describe('decideFeatureLevel', () => {
   /** Controller-only nodes, numbered from 7. */
   const voters = (...levels: (number | undefined)[]) =>
-    levels.map((featureMax, i) => ({ nodeId: nodeId(7 + i), featureMax }));
+    levels.map((maxFeatureLevel, i) => ({ nodeId: nodeId(7 + i), maxFeatureLevel }));
 
   it.each([
     [1, voters(2, 2), 'node 1 supported only up to level 1 when it last started'],
     [2, voters(2, 1), 'node 8 supported only up to level 1 when it last started'],
     [2, voters(2, undefined), 'node 8 has not connected to the active controller'],
-  ])('names the node that prevents an upgrade (%#)', (featureMax, controllers, hindrance) => {
-    const world = new DecisionWorld([1]);
-    world.commit(world.register(1, 2, { featureMax }));
-    const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
-    expect(world.commit(ask(0))).toEqual({ level: 1, hindrance });
-    expect(rejection(ask(2)).message).toBe(
-      `cannot set feature level 2; expected 1 to 1: ${hindrance}`,
-    );
-  });
+  ])(
+    'names the node that prevents an upgrade (%#)',
+    (maxFeatureLevel, controllers, blockedReason) => {
+      const world = new DecisionWorld([1]);
+      world.commit(world.register(1, 2, { maxFeatureLevel }));
+      const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
+      expect(world.commit(ask(0))).toEqual({ level: 1, blockedReason });
+      expect(rejection(ask(2)).message).toBe(
+        `cannot set feature level 2; expected 1 to 1: ${blockedReason}`,
+      );
+    },
+  );
 
   it('raises the level to the highest that all nodes support and never lowers it', () => {
     const world = new DecisionWorld([1]);
-    world.commit(world.register(1, 2, { featureMax: 3 }));
-    world.commit(world.register(2, 1, { featureMax: 2 }));
+    world.commit(world.register(1, 2, { maxFeatureLevel: 3 }));
+    world.commit(world.register(2, 1, { maxFeatureLevel: 2 }));
     expect(rejection(decideFeatureLevel(world.image, 3, voters(5)))).toMatchObject({
       code: 'UNSUPPORTED_VERSION',
-      facts: { from: 1, to: 2 },
+      details: { from: 1, to: 2 },
     });
     expect(world.commit(decideFeatureLevel(world.image, 0, voters(5)))).toMatchObject({ level: 2 });
     expect(world.image.featureLevel).toBe(2);
@@ -53,7 +56,9 @@ describe('decideFeatureLevel', () => {
       'UNSUPPORTED_VERSION',
     );
     expect(decideFeatureLevel(world.image, 0, voters(5))).toMatchObject({ records: [] });
-    expect(rejection(world.register(3, 1, { featureMax: 1 })).code).toBe('UNSUPPORTED_VERSION');
+    expect(rejection(world.register(3, 1, { maxFeatureLevel: 1 })).code).toBe(
+      'UNSUPPORTED_VERSION',
+    );
   });
 });
 

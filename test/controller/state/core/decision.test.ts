@@ -11,10 +11,10 @@ describe('recording admin responses for idempotent retries', () => {
   it('stores the response in the same change as the decision', () => {
     const world = new DecisionWorld();
     world.createTopic('t');
-    const answer = Buffer.from('done');
-    world.commit(withRequestRecord(decideDeleteTopic(world.image, 't'), 'r-1', answer));
+    const response = Buffer.from('done');
+    world.commit(withRequestRecord(decideDeleteTopic(world.image, 't'), 'r-1', response));
     expect(findAppliedRequest(world.image, 'r-1')).toEqual({
-      answer,
+      response,
       revision: world.image.revision,
     });
     expect(findAppliedRequest(world.image, 'r-2')).toBeUndefined();

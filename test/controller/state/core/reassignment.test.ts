@@ -43,7 +43,7 @@ describe('partition reassignment', () => {
     world.commit(decideReassignment(world.image, to(4, 2, 3)));
     world.propose(world.proposal('orders', [1, 2, 3, 4]));
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 4, removing: [1] });
-    world.propose(world.proposal('orders', [1, 2, 3, 4], { handedOverTo: nodeId(4) }));
+    world.propose(world.proposal('orders', [1, 2, 3, 4], { transferredTo: nodeId(4) }));
     for (const id of [1, 2, 3, 4]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({
       leader: 4,
@@ -62,7 +62,7 @@ describe('partition reassignment', () => {
     world.nowMs += defaultMaintenanceOptions.rebalanceIntervalMs;
     world.settle();
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 2 });
-    world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(2) }));
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     world.passGrace();
     expect(world.partition('orders')).toMatchObject({
@@ -113,7 +113,7 @@ describe('partition reassignment', () => {
     world.propose(world.proposal('orders', [1, 3, 4]));
     expect(world.partition('orders')).toMatchObject({ adding: [], removing: [1, 3] });
     // Leadership moves from 1 to 4. Replicas 1 and 3 stay in the ISR until 2 joins.
-    world.propose(world.proposal('orders', [1, 3, 4], { handedOverTo: nodeId(4) }));
+    world.propose(world.proposal('orders', [1, 3, 4], { transferredTo: nodeId(4) }));
     for (const id of [1, 2, 3, 4]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({ leader: 4, isr: [1, 3, 4] });
     world.propose(world.proposal('orders', [1, 3, 4, 2]));

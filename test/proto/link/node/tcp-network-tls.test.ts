@@ -15,7 +15,7 @@ function credentials(name: 'node' | 'stranger'): LinkCredentials {
   return {
     key: read(`${name}.key`),
     certificate: read(`${name}.pem`),
-    authority: read(name === 'node' ? 'authority.pem' : 'foreign-authority.pem'),
+    ca: read(name === 'node' ? 'authority.pem' : 'foreign-authority.pem'),
     serverName: 'highwater-node',
   };
 }
@@ -37,7 +37,7 @@ describe('inter-node link mutual TLS', () => {
   test('rejects a dialling peer whose certificate is from an untrusted CA', async () => {
     const target = await createWorld(() => credentials('node')).node(2);
     // The dialler trusts the target, so the rejection must come from the target.
-    const dialler = { ...credentials('stranger'), authority: read('authority.pem') };
+    const dialler = { ...credentials('stranger'), ca: read('authority.pem') };
     const untrusted = await createWorld(() => dialler).node(1);
     const accepted = acceptAll(target, 'control');
     const seen = recorder();
@@ -55,7 +55,7 @@ describe('inter-node link mutual TLS', () => {
 
   test('rejects a client-only certificate from a trusted CA', async () => {
     const both = Buffer.concat([read('authority.pem'), read('clients-authority.pem')]);
-    const target = await createWorld(() => ({ ...credentials('node'), authority: both })).node(2);
+    const target = await createWorld(() => ({ ...credentials('node'), ca: both })).node(2);
     const own = { key: read('client.key'), certificate: read('client.pem') };
     const client = await createWorld(() => ({ ...credentials('node'), ...own })).node(1);
     const accepted = acceptAll(target, 'control');
@@ -150,7 +150,7 @@ describe('inter-node link mutual TLS', () => {
       });
     const before = await serverFingerprint();
     expect(await serverFingerprint()).toBe(before);
-    network.renew({ ...credentials('stranger'), authority: read('authority.pem') });
+    network.renew({ ...credentials('stranger'), ca: read('authority.pem') });
     expect(await serverFingerprint()).not.toBe(before);
     await listener.close();
   });

@@ -33,16 +33,16 @@ describe('DescriptorIndex', () => {
   it('describes a map as a repeated entry message named after the field', () => {
     const failure = findMessage('highwater.v1.Failure');
     expect(failure.field).toContainEqual({
-      name: 'facts',
-      jsonName: 'facts',
+      name: 'details',
+      jsonName: 'details',
       number: 4,
       label: 'LABEL_REPEATED',
       type: 'TYPE_MESSAGE',
-      typeName: '.highwater.v1.Failure.FactsEntry',
+      typeName: '.highwater.v1.Failure.DetailsEntry',
     });
     expect(failure.nestedType).toMatchObject([
       {
-        name: 'FactsEntry',
+        name: 'DetailsEntry',
         options: { mapEntry: true },
         field: [{ name: 'key' }, { name: 'value' }],
       },

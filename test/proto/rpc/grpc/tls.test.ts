@@ -13,12 +13,12 @@ import { GrpcFixture, realClock } from './grpc-fixture.ts';
 
 const pem = (name: string) => readFileSync(new URL(`./certificates/${name}.pem`, import.meta.url));
 const serverTls: ServerTls = { certificate: pem('server'), key: pem('server.key') };
-const mutualTls: ServerTls = { ...serverTls, clientAuthority: pem('authority') };
+const mutualTls: ServerTls = { ...serverTls, clientCa: pem('authority') };
 const renewedTls: ServerTls = {
   certificate: pem('renewed-server'),
   key: pem('renewed-server.key'),
 };
-const trusting: ClientTls = { authority: pem('authority') };
+const trusting: ClientTls = { ca: pem('authority') };
 const alice: ClientTls = { ...trusting, certificate: pem('alice'), key: pem('alice.key') };
 const untrusted: ClientTls = {
   ...trusting,
@@ -94,8 +94,8 @@ describe('gRPC over TLS', () => {
   });
 
   it('escapes commas so that one subject cannot impersonate another', async () => {
-    const clientAuthority = Buffer.concat([pem('authority'), pem('open-authority')]);
-    await start({ ...mutualTls, clientAuthority });
+    const clientCa = Buffer.concat([pem('authority'), pem('open-authority')]);
+    await start({ ...mutualTls, clientCa });
     const impostor = { ...trusting, certificate: pem('poser'), key: pem('poser.key') };
     expect(await callEcho(impostor)).toBe('O=example\\,CN=alice');
     expect(await callEcho(alice)).toBe('O=example,CN=alice');
@@ -157,7 +157,7 @@ describe('gRPC over TLS', () => {
 
   it('uses renewed certificates for later connections without a restart', async () => {
     await start(serverTls);
-    const trustingRenewed: ClientTls = { authority: pem('stranger-authority') };
+    const trustingRenewed: ClientTls = { ca: pem('stranger-authority') };
     expect(await callEcho(trustingRenewed)).toBe('CONNECTION_LOST not-written');
     fixture.server.reloadTls(renewedTls);
     expect(await callEcho(trustingRenewed)).toBe('-');
@@ -165,10 +165,10 @@ describe('gRPC over TLS', () => {
   });
 
   it('uses a renewed client certificate for the next connection without closing the current one', async () => {
-    const clientAuthority = Buffer.concat([pem('authority'), pem('stranger-authority')]);
+    const clientCa = Buffer.concat([pem('authority'), pem('stranger-authority')]);
     let tls = alice;
     const connector = new GrpcConnector({ clock: realClock, tls: () => tls });
-    fixture = new GrpcFixture({ tls: { ...serverTls, clientAuthority } }, connector);
+    fixture = new GrpcFixture({ tls: { ...serverTls, clientCa } }, connector);
     fixture.server.unary(echo, async (_request, context) =>
       text(context.certificateSubject ?? '-'),
     );

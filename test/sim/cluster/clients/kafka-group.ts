@@ -116,7 +116,7 @@ export class SimKafkaGroup {
         groupId,
         checker: this.#checker,
         name: `${host}.${life}`,
-        instance: slot === 1 ? host : null,
+        instanceId: slot === 1 ? host : null,
         topics: this.#topics,
         partitions: () => this.#partitions(),
       });

@@ -27,7 +27,7 @@ export interface KafkaMemberOptions {
   readonly groupId: string;
   /** Unique to this process. */
   readonly name: string;
-  readonly instance: string | null;
+  readonly instanceId: string | null;
   readonly topics: readonly string[];
   readonly partitions: () => readonly PartitionKey[];
 }
@@ -81,13 +81,13 @@ export abstract class SimKafkaMember {
   abstract leave(): Promise<boolean>;
 
   async commit({ partition: key, memberId, epoch }: Claim): Promise<void> {
-    const { link, checker, groupId, instance } = this.options;
+    const { link, checker, groupId, instanceId } = this.options;
     const { partition, ...topic } = parsePartitionKey(key);
     const { offset, end } = checker.beginCommit(key, memberId, epoch);
     const response = await link.send(offsetCommitApi, {
       groupId,
       memberId,
-      groupInstanceId: instance,
+      groupInstanceId: instanceId,
       generationIdOrMemberEpoch: epoch,
       topics: [{ ...topic, partitions: [{ partitionIndex: partition, committedOffset: offset }] }],
     });
@@ -125,16 +125,16 @@ export class SimClassicMember extends SimKafkaMember {
   }
 
   async leave(): Promise<boolean> {
-    const { link, groupId, instance } = this.options;
-    if (instance === null) await link.send(leaveGroupApi, { groupId, members: [this.#sender] });
+    const { link, groupId, instanceId } = this.options;
+    if (instanceId === null) await link.send(leaveGroupApi, { groupId, members: [this.#sender] });
     return true;
   }
 
   get #sender() {
-    const { groupId, instance } = this.options;
+    const { groupId, instanceId } = this.options;
     return {
       groupId,
-      groupInstanceId: instance,
+      groupInstanceId: instanceId,
       memberId: this.memberId,
       generationId: this.epoch,
     };
@@ -192,7 +192,7 @@ export class SimPollingMember extends SimKafkaMember {
   #steps = 0;
 
   async step(): Promise<void> {
-    const { link, groupId, name, instance, topics } = this.options;
+    const { link, groupId, name, instanceId, topics } = this.options;
     this.memberId = name;
     if (++this.#steps % 3 === 0) this.owned = this.#assigned;
     const topicPartitions = this.owned
@@ -201,7 +201,7 @@ export class SimPollingMember extends SimKafkaMember {
     const response = await link.send(consumerGroupHeartbeatApi, {
       groupId,
       memberId: name,
-      instanceId: instance,
+      instanceId,
       memberEpoch: this.epoch,
       ...(this.#reported === undefined
         ? { subscribedTopicNames: topics, rebalanceTimeoutMs: memberTimeoutMs }
@@ -221,13 +221,13 @@ export class SimPollingMember extends SimKafkaMember {
   }
 
   async leave(): Promise<boolean> {
-    const { link, groupId, name, instance } = this.options;
+    const { link, groupId, name, instanceId } = this.options;
     this.#reset();
-    const memberEpoch = instance === null ? pollEpochs.leave : pollEpochs.away;
+    const memberEpoch = instanceId === null ? pollEpochs.leave : pollEpochs.away;
     const response = await link.send(consumerGroupHeartbeatApi, {
       groupId,
       memberId: name,
-      instanceId: instance,
+      instanceId,
       memberEpoch,
     });
     return this.verdict('leave', response) !== undefined;

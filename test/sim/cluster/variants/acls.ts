@@ -189,7 +189,7 @@ class TenantProbe {
     const known = new Set<TopicId>();
     return this.#follow(
       metadataService.watchMetadata,
-      { revision: revision(0), topics: [], takesParts: false },
+      { revision: revision(0), topics: [], acceptsChunks: false },
       (update: MetadataUpdate) => {
         if (update.isSnapshot) known.clear();
         for (const topicId of update.deletedTopics) known.delete(topicId);

@@ -160,7 +160,7 @@ export interface OffsetCopy {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly offset: Offset;
-  readonly note: string;
+  readonly metadata: string;
 }
 
 export const OffsetCopy = {
@@ -169,7 +169,7 @@ export const OffsetCopy = {
     if (message.topicId.length > 0) writer.uint32(18).string(message.topicId);
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.offset !== 0) writeVarint64(writer.uint32(32), 'uint64', message.offset);
-    if (message.note.length > 0) writer.uint32(42).string(message.note);
+    if (message.metadata.length > 0) writer.uint32(42).string(message.metadata);
     return writer;
   },
   encode(message: OffsetCopy): readonly Uint8Array[] {
@@ -180,7 +180,7 @@ export const OffsetCopy = {
     let topicId_: TopicId = '' as TopicId;
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let offset_: Offset = 0 as Offset;
-    let note_: string = '';
+    let metadata_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -188,12 +188,12 @@ export const OffsetCopy = {
         case 18: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
         case 24: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 32: offset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'offset'), 'offset'); break;
-        case 42: note_ = countValue(reader.string()); break;
+        case 42: metadata_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, note: note_ };
+    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, metadata: metadata_ };
   },
   decode(bytes: Uint8Array): OffsetCopy {
     return decodeMessage('OffsetCopy', bytes, (reader) => OffsetCopy.read(reader, reader.len));

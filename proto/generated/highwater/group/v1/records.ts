@@ -131,9 +131,9 @@ export const ClassicHead = {
 };
 
 export interface ClassicMemberState {
-  readonly instance: string;
+  readonly instanceId: string;
   readonly clientId: string;
-  readonly remoteHost: string;
+  readonly clientHost: string;
   readonly sessionTimeoutMs: number;
   readonly rebalanceTimeoutMs: number;
   readonly protocols: readonly ClassicProtocol[];
@@ -142,9 +142,9 @@ export interface ClassicMemberState {
 
 export const ClassicMemberState = {
   write(message: ClassicMemberState, writer: Writer): Writer {
-    if (message.instance.length > 0) writer.uint32(10).string(message.instance);
+    if (message.instanceId.length > 0) writer.uint32(10).string(message.instanceId);
     if (message.clientId.length > 0) writer.uint32(18).string(message.clientId);
-    if (message.remoteHost.length > 0) writer.uint32(26).string(message.remoteHost);
+    if (message.clientHost.length > 0) writer.uint32(26).string(message.clientHost);
     if (message.sessionTimeoutMs !== 0) writer.uint32(32).uint32(message.sessionTimeoutMs);
     if (message.rebalanceTimeoutMs !== 0) writer.uint32(40).uint32(message.rebalanceTimeoutMs);
     for (const item of message.protocols) ClassicProtocol.write(item, writer.uint32(50).fork()).ldelim();
@@ -155,9 +155,9 @@ export const ClassicMemberState = {
     return [ClassicMemberState.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): ClassicMemberState {
-    let instance_: string = '';
+    let instanceId_: string = '';
     let clientId_: string = '';
-    let remoteHost_: string = '';
+    let clientHost_: string = '';
     let sessionTimeoutMs_: number = 0;
     let rebalanceTimeoutMs_: number = 0;
     const protocols_: ClassicProtocol[] = [];
@@ -165,9 +165,9 @@ export const ClassicMemberState = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: instance_ = countValue(reader.string()); break;
+        case 10: instanceId_ = countValue(reader.string()); break;
         case 18: clientId_ = countValue(reader.string()); break;
-        case 26: remoteHost_ = countValue(reader.string()); break;
+        case 26: clientHost_ = countValue(reader.string()); break;
         case 32: sessionTimeoutMs_ = reader.uint32(); break;
         case 40: rebalanceTimeoutMs_ = reader.uint32(); break;
         case 50: checkListLimit(protocols_.length, 'protocols'); protocols_.push(ClassicProtocol.read(reader, beginNested(reader))); break;
@@ -176,7 +176,7 @@ export const ClassicMemberState = {
       }
     }
     checkEnd(reader, end);
-    return { instance: instance_, clientId: clientId_, remoteHost: remoteHost_, sessionTimeoutMs: sessionTimeoutMs_, rebalanceTimeoutMs: rebalanceTimeoutMs_, protocols: protocols_, assignment: assignment_ };
+    return { instanceId: instanceId_, clientId: clientId_, clientHost: clientHost_, sessionTimeoutMs: sessionTimeoutMs_, rebalanceTimeoutMs: rebalanceTimeoutMs_, protocols: protocols_, assignment: assignment_ };
   },
   decode(bytes: Uint8Array): ClassicMemberState {
     return decodeMessage('ClassicMemberState', bytes, (reader) => ClassicMemberState.read(reader, reader.len));
@@ -219,7 +219,7 @@ export const ClassicProtocol = {
 /** A worker of a queue. */
 export interface ShareMemberState {
   readonly clientId: string;
-  readonly remoteHost: string;
+  readonly clientHost: string;
   readonly sessionTimeoutMs: number;
   readonly topics: readonly string[];
 }
@@ -227,7 +227,7 @@ export interface ShareMemberState {
 export const ShareMemberState = {
   write(message: ShareMemberState, writer: Writer): Writer {
     if (message.clientId.length > 0) writer.uint32(10).string(message.clientId);
-    if (message.remoteHost.length > 0) writer.uint32(18).string(message.remoteHost);
+    if (message.clientHost.length > 0) writer.uint32(18).string(message.clientHost);
     if (message.sessionTimeoutMs !== 0) writer.uint32(24).uint32(message.sessionTimeoutMs);
     for (const item of message.topics) writer.uint32(34).string(item);
     return writer;
@@ -237,21 +237,21 @@ export const ShareMemberState = {
   },
   read(reader: Reader, end: number): ShareMemberState {
     let clientId_: string = '';
-    let remoteHost_: string = '';
+    let clientHost_: string = '';
     let sessionTimeoutMs_: number = 0;
     const topics_: string[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: clientId_ = countValue(reader.string()); break;
-        case 18: remoteHost_ = countValue(reader.string()); break;
+        case 18: clientHost_ = countValue(reader.string()); break;
         case 24: sessionTimeoutMs_ = reader.uint32(); break;
         case 34: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clientId: clientId_, remoteHost: remoteHost_, sessionTimeoutMs: sessionTimeoutMs_, topics: topics_ };
+    return { clientId: clientId_, clientHost: clientHost_, sessionTimeoutMs: sessionTimeoutMs_, topics: topics_ };
   },
   decode(bytes: Uint8Array): ShareMemberState {
     return decodeMessage('ShareMemberState', bytes, (reader) => ShareMemberState.read(reader, reader.len));
@@ -259,8 +259,8 @@ export const ShareMemberState = {
 };
 
 export interface MemberState {
-  readonly instance: string;
-  readonly clientHost: string;
+  readonly instanceId: string;
+  readonly clientId: string;
   readonly topics: readonly string[];
   readonly topicPattern: string;
   readonly sessionTimeoutMs: number;
@@ -276,8 +276,8 @@ export interface MemberState {
 
 export const MemberState = {
   write(message: MemberState, writer: Writer): Writer {
-    if (message.instance.length > 0) writer.uint32(10).string(message.instance);
-    if (message.clientHost.length > 0) writer.uint32(18).string(message.clientHost);
+    if (message.instanceId.length > 0) writer.uint32(10).string(message.instanceId);
+    if (message.clientId.length > 0) writer.uint32(18).string(message.clientId);
     for (const item of message.topics) writer.uint32(26).string(item);
     if (message.topicPattern.length > 0) writer.uint32(34).string(message.topicPattern);
     if (message.sessionTimeoutMs !== 0) writer.uint32(40).uint32(message.sessionTimeoutMs);
@@ -291,8 +291,8 @@ export const MemberState = {
     return [MemberState.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): MemberState {
-    let instance_: string = '';
-    let clientHost_: string = '';
+    let instanceId_: string = '';
+    let clientId_: string = '';
     const topics_: string[] = [];
     let topicPattern_: string = '';
     let sessionTimeoutMs_: number = 0;
@@ -303,8 +303,8 @@ export const MemberState = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: instance_ = countValue(reader.string()); break;
-        case 18: clientHost_ = countValue(reader.string()); break;
+        case 10: instanceId_ = countValue(reader.string()); break;
+        case 18: clientId_ = countValue(reader.string()); break;
         case 26: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
         case 34: topicPattern_ = countValue(reader.string()); break;
         case 40: sessionTimeoutMs_ = reader.uint32(); break;
@@ -316,7 +316,7 @@ export const MemberState = {
       }
     }
     checkEnd(reader, end);
-    return { instance: instance_, clientHost: clientHost_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_, polling: polling_, subscriber: subscriber_ };
+    return { instanceId: instanceId_, clientId: clientId_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_, polling: polling_, subscriber: subscriber_ };
   },
   decode(bytes: Uint8Array): MemberState {
     return decodeMessage('MemberState', bytes, (reader) => MemberState.read(reader, reader.len));
@@ -365,7 +365,7 @@ export interface PollingState {
   readonly previousEpoch: number;
   readonly isAway: boolean;
   readonly rebalanceTimeoutMs: number;
-  readonly remoteHost: string;
+  readonly clientHost: string;
 }
 
 export const PollingState = {
@@ -374,7 +374,7 @@ export const PollingState = {
     if (message.previousEpoch !== 0) writer.uint32(16).uint32(message.previousEpoch);
     if (message.isAway) writer.uint32(24).bool(message.isAway);
     if (message.rebalanceTimeoutMs !== 0) writer.uint32(32).uint32(message.rebalanceTimeoutMs);
-    if (message.remoteHost.length > 0) writer.uint32(42).string(message.remoteHost);
+    if (message.clientHost.length > 0) writer.uint32(42).string(message.clientHost);
     return writer;
   },
   encode(message: PollingState): readonly Uint8Array[] {
@@ -385,7 +385,7 @@ export const PollingState = {
     let previousEpoch_: number = 0;
     let isAway_: boolean = false;
     let rebalanceTimeoutMs_: number = 0;
-    let remoteHost_: string = '';
+    let clientHost_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -393,12 +393,12 @@ export const PollingState = {
         case 16: previousEpoch_ = reader.uint32(); break;
         case 24: isAway_ = reader.bool(); break;
         case 32: rebalanceTimeoutMs_ = reader.uint32(); break;
-        case 42: remoteHost_ = countValue(reader.string()); break;
+        case 42: clientHost_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { epoch: epoch_, previousEpoch: previousEpoch_, isAway: isAway_, rebalanceTimeoutMs: rebalanceTimeoutMs_, remoteHost: remoteHost_ };
+    return { epoch: epoch_, previousEpoch: previousEpoch_, isAway: isAway_, rebalanceTimeoutMs: rebalanceTimeoutMs_, clientHost: clientHost_ };
   },
   decode(bytes: Uint8Array): PollingState {
     return decodeMessage('PollingState', bytes, (reader) => PollingState.read(reader, reader.len));
@@ -442,7 +442,7 @@ export const PartitionKey = {
 export interface HeldPartition {
   readonly partition?: PartitionKey | undefined;
   /** The generation at which it was assigned. */
-  readonly given: number;
+  readonly assignedGeneration: number;
   /** The generation at which it was revoked, if it was. */
   readonly revoked?: number | undefined;
 }
@@ -450,7 +450,7 @@ export interface HeldPartition {
 export const HeldPartition = {
   write(message: HeldPartition, writer: Writer): Writer {
     if (message.partition !== undefined) PartitionKey.write(message.partition, writer.uint32(10).fork()).ldelim();
-    if (message.given !== 0) writeVarint64(writer.uint32(16), 'uint64', message.given);
+    if (message.assignedGeneration !== 0) writeVarint64(writer.uint32(16), 'uint64', message.assignedGeneration);
     if (message.revoked !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.revoked);
     return writer;
   },
@@ -459,19 +459,19 @@ export const HeldPartition = {
   },
   read(reader: Reader, end: number): HeldPartition {
     let partition_: PartitionKey | undefined = undefined;
-    let given_: number = 0;
+    let assignedGeneration_: number = 0;
     let revoked_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: partition_ = PartitionKey.read(reader, beginNested(reader)); break;
-        case 16: given_ = readVarint64(reader, 'uint64', 'given'); break;
+        case 16: assignedGeneration_ = readVarint64(reader, 'uint64', 'assigned_generation'); break;
         case 24: revoked_ = readVarint64(reader, 'uint64', 'revoked'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, given: given_, revoked: revoked_ };
+    return { partition: partition_, assignedGeneration: assignedGeneration_, revoked: revoked_ };
   },
   decode(bytes: Uint8Array): HeldPartition {
     return decodeMessage('HeldPartition', bytes, (reader) => HeldPartition.read(reader, reader.len));
@@ -480,7 +480,7 @@ export const HeldPartition = {
 
 export interface CommittedOffset {
   readonly position?: Position | undefined;
-  readonly note: string;
+  readonly metadata: string;
   /** Epoch milliseconds, by the coordinator's clock. */
   readonly committedAtMs: number;
 }
@@ -488,7 +488,7 @@ export interface CommittedOffset {
 export const CommittedOffset = {
   write(message: CommittedOffset, writer: Writer): Writer {
     if (message.position !== undefined) Position.write(message.position, writer.uint32(10).fork()).ldelim();
-    if (message.note.length > 0) writer.uint32(18).string(message.note);
+    if (message.metadata.length > 0) writer.uint32(18).string(message.metadata);
     if (message.committedAtMs !== 0) writeVarint64(writer.uint32(24), 'uint64', message.committedAtMs);
     return writer;
   },
@@ -497,19 +497,19 @@ export const CommittedOffset = {
   },
   read(reader: Reader, end: number): CommittedOffset {
     let position_: Position | undefined = undefined;
-    let note_: string = '';
+    let metadata_: string = '';
     let committedAtMs_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: position_ = Position.read(reader, beginNested(reader)); break;
-        case 18: note_ = countValue(reader.string()); break;
+        case 18: metadata_ = countValue(reader.string()); break;
         case 24: committedAtMs_ = readVarint64(reader, 'uint64', 'committed_at_ms'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { position: position_, note: note_, committedAtMs: committedAtMs_ };
+    return { position: position_, metadata: metadata_, committedAtMs: committedAtMs_ };
   },
   decode(bytes: Uint8Array): CommittedOffset {
     return decodeMessage('CommittedOffset', bytes, (reader) => CommittedOffset.read(reader, reader.len));

@@ -16,27 +16,27 @@ export const BrokerIntent = {
 };
 
 /** Why an election was started. */
-export type RoundPurpose = 'unspecified' | 'leader-lost' | 'resigned' | 'planned' | 'operator';
+export type ElectionCause = 'unspecified' | 'leader-lost' | 'resigned' | 'planned' | 'operator';
 
-const roundPurposeTexts: readonly (RoundPurpose | undefined)[] = ['unspecified', 'leader-lost', 'resigned', 'planned', 'operator'];
-const roundPurposeNumbers: Readonly<Record<RoundPurpose, number>> = { 'unspecified': 0, 'leader-lost': 1, 'resigned': 2, 'planned': 3, 'operator': 4 };
-export const RoundPurpose = {
-  toWire: (text: RoundPurpose): number => roundPurposeNumbers[text],
+const electionCauseTexts: readonly (ElectionCause | undefined)[] = ['unspecified', 'leader-lost', 'resigned', 'planned', 'operator'];
+const electionCauseNumbers: Readonly<Record<ElectionCause, number>> = { 'unspecified': 0, 'leader-lost': 1, 'resigned': 2, 'planned': 3, 'operator': 4 };
+export const ElectionCause = {
+  toWire: (text: ElectionCause): number => electionCauseNumbers[text],
   /** An unknown value from a newer version reads as unspecified. */
-  fromWire: (id: number): RoundPurpose => roundPurposeTexts[id] ?? 'unspecified',
+  fromWire: (id: number): ElectionCause => electionCauseTexts[id] ?? 'unspecified',
 };
 
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
 }
 
 export const MetadataRecord = {
   write(message: MetadataRecord, writer: Writer): Writer {
     if (message.version !== 0) writer.uint32(8).uint32(message.version);
     if (message.body?.kind === 'clusterFormed') ClusterFormed.write(message.body.value, writer.uint32(18).fork()).ldelim();
-    if (message.body?.kind === 'featureLevelFinalised') FeatureLevelFinalised.write(message.body.value, writer.uint32(26).fork()).ldelim();
+    if (message.body?.kind === 'featureLevelFinalized') FeatureLevelFinalized.write(message.body.value, writer.uint32(26).fork()).ldelim();
     if (message.body?.kind === 'votersChanged') VotersChanged.write(message.body.value, writer.uint32(34).fork()).ldelim();
     if (message.body?.kind === 'brokerRegistered') BrokerRegistered.write(message.body.value, writer.uint32(42).fork()).ldelim();
     if (message.body?.kind === 'brokerFenced') BrokerFenced.write(message.body.value, writer.uint32(50).fork()).ldelim();
@@ -51,7 +51,7 @@ export const MetadataRecord = {
     if (message.body?.kind === 'topicConfigChanged') TopicConfigChanged.write(message.body.value, writer.uint32(114).fork()).ldelim();
     if (message.body?.kind === 'partitionsAdded') PartitionsAdded.write(message.body.value, writer.uint32(122).fork()).ldelim();
     if (message.body?.kind === 'partitionChanged') PartitionChanged.write(message.body.value, writer.uint32(130).fork()).ldelim();
-    if (message.body?.kind === 'roundOpened') RoundOpened.write(message.body.value, writer.uint32(138).fork()).ldelim();
+    if (message.body?.kind === 'electionStarted') ElectionStarted.write(message.body.value, writer.uint32(138).fork()).ldelim();
     if (message.body?.kind === 'partitionElected') PartitionElected.write(message.body.value, writer.uint32(146).fork()).ldelim();
     if (message.body?.kind === 'producerIdsAllocated') ProducerIdsAllocated.write(message.body.value, writer.uint32(154).fork()).ldelim();
     if (message.body?.kind === 'requestDone') RequestDone.write(message.body.value, writer.uint32(162).fork()).ldelim();
@@ -74,7 +74,7 @@ export const MetadataRecord = {
       switch (tag) {
         case 8: version_ = reader.uint32(); break;
         case 18: body_ = { kind: 'clusterFormed', value: ClusterFormed.read(reader, beginNested(reader)) }; break;
-        case 26: body_ = { kind: 'featureLevelFinalised', value: FeatureLevelFinalised.read(reader, beginNested(reader)) }; break;
+        case 26: body_ = { kind: 'featureLevelFinalized', value: FeatureLevelFinalized.read(reader, beginNested(reader)) }; break;
         case 34: body_ = { kind: 'votersChanged', value: VotersChanged.read(reader, beginNested(reader)) }; break;
         case 42: body_ = { kind: 'brokerRegistered', value: BrokerRegistered.read(reader, beginNested(reader)) }; break;
         case 50: body_ = { kind: 'brokerFenced', value: BrokerFenced.read(reader, beginNested(reader)) }; break;
@@ -89,7 +89,7 @@ export const MetadataRecord = {
         case 114: body_ = { kind: 'topicConfigChanged', value: TopicConfigChanged.read(reader, beginNested(reader)) }; break;
         case 122: body_ = { kind: 'partitionsAdded', value: PartitionsAdded.read(reader, beginNested(reader)) }; break;
         case 130: body_ = { kind: 'partitionChanged', value: PartitionChanged.read(reader, beginNested(reader)) }; break;
-        case 138: body_ = { kind: 'roundOpened', value: RoundOpened.read(reader, beginNested(reader)) }; break;
+        case 138: body_ = { kind: 'electionStarted', value: ElectionStarted.read(reader, beginNested(reader)) }; break;
         case 146: body_ = { kind: 'partitionElected', value: PartitionElected.read(reader, beginNested(reader)) }; break;
         case 154: body_ = { kind: 'producerIdsAllocated', value: ProducerIdsAllocated.read(reader, beginNested(reader)) }; break;
         case 162: body_ = { kind: 'requestDone', value: RequestDone.read(reader, beginNested(reader)) }; break;
@@ -195,19 +195,19 @@ export const Voter = {
   },
 };
 
-export interface FeatureLevelFinalised {
+export interface FeatureLevelFinalized {
   readonly level: number;
 }
 
-export const FeatureLevelFinalised = {
-  write(message: FeatureLevelFinalised, writer: Writer): Writer {
+export const FeatureLevelFinalized = {
+  write(message: FeatureLevelFinalized, writer: Writer): Writer {
     if (message.level !== 0) writer.uint32(8).uint32(message.level);
     return writer;
   },
-  encode(message: FeatureLevelFinalised): readonly Uint8Array[] {
-    return [FeatureLevelFinalised.write(message, Writer.create()).finish()];
+  encode(message: FeatureLevelFinalized): readonly Uint8Array[] {
+    return [FeatureLevelFinalized.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): FeatureLevelFinalised {
+  read(reader: Reader, end: number): FeatureLevelFinalized {
     let level_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -219,8 +219,8 @@ export const FeatureLevelFinalised = {
     checkEnd(reader, end);
     return { level: level_ };
   },
-  decode(bytes: Uint8Array): FeatureLevelFinalised {
-    return decodeMessage('FeatureLevelFinalised', bytes, (reader) => FeatureLevelFinalised.read(reader, reader.len));
+  decode(bytes: Uint8Array): FeatureLevelFinalized {
+    return decodeMessage('FeatureLevelFinalized', bytes, (reader) => FeatureLevelFinalized.read(reader, reader.len));
   },
 };
 
@@ -315,8 +315,8 @@ export interface BrokerRegistered {
   readonly port: number;
   readonly peerHost: string;
   readonly peerPort: number;
-  readonly featureMin: number;
-  readonly featureMax: number;
+  readonly minFeatureLevel: number;
+  readonly maxFeatureLevel: number;
   readonly listeners: readonly BrokerListener[];
   /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
@@ -335,8 +335,8 @@ export const BrokerRegistered = {
     if (message.port !== 0) writer.uint32(72).uint32(message.port);
     if (message.peerHost.length > 0) writer.uint32(82).string(message.peerHost);
     if (message.peerPort !== 0) writer.uint32(88).uint32(message.peerPort);
-    if (message.featureMin !== 0) writer.uint32(96).uint32(message.featureMin);
-    if (message.featureMax !== 0) writer.uint32(104).uint32(message.featureMax);
+    if (message.minFeatureLevel !== 0) writer.uint32(96).uint32(message.minFeatureLevel);
+    if (message.maxFeatureLevel !== 0) writer.uint32(104).uint32(message.maxFeatureLevel);
     for (const item of message.listeners) BrokerListener.write(item, writer.uint32(242).fork()).ldelim();
     if (message.machine !== undefined) writer.uint32(250).string(message.machine);
     return writer;
@@ -356,8 +356,8 @@ export const BrokerRegistered = {
     let port_: number = 0;
     let peerHost_: string = '';
     let peerPort_: number = 0;
-    let featureMin_: number = 0;
-    let featureMax_: number = 0;
+    let minFeatureLevel_: number = 0;
+    let maxFeatureLevel_: number = 0;
     const listeners_: BrokerListener[] = [];
     let machine_: string | undefined = undefined;
     while (reader.pos < end) {
@@ -374,15 +374,15 @@ export const BrokerRegistered = {
         case 72: port_ = reader.uint32(); break;
         case 82: peerHost_ = countValue(reader.string()); break;
         case 88: peerPort_ = reader.uint32(); break;
-        case 96: featureMin_ = reader.uint32(); break;
-        case 104: featureMax_ = reader.uint32(); break;
+        case 96: minFeatureLevel_ = reader.uint32(); break;
+        case 104: maxFeatureLevel_ = reader.uint32(); break;
         case 242: checkListLimit(listeners_.length, 'listeners'); listeners_.push(BrokerListener.read(reader, beginNested(reader))); break;
         case 250: machine_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, listeners: listeners_, machine: machine_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, incarnationId: incarnationId_, storageId: storageId_, storageStamp: storageStamp_, storedEpoch: storedEpoch_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, minFeatureLevel: minFeatureLevel_, maxFeatureLevel: maxFeatureLevel_, listeners: listeners_, machine: machine_ };
   },
   decode(bytes: Uint8Array): BrokerRegistered {
     return decodeMessage('BrokerRegistered', bytes, (reader) => BrokerRegistered.read(reader, reader.len));
@@ -826,21 +826,21 @@ export const PartitionChanged = {
 
 /** Starts an election: increments the leader epoch and clears the leader. A replica that applies
  * this accepts nothing more from earlier epochs (rule 6.5). */
-export interface RoundOpened {
+export interface ElectionStarted {
   readonly topicId: TopicId;
   readonly state?: PartitionState | undefined;
 }
 
-export const RoundOpened = {
-  write(message: RoundOpened, writer: Writer): Writer {
+export const ElectionStarted = {
+  write(message: ElectionStarted, writer: Writer): Writer {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.state !== undefined) PartitionState.write(message.state, writer.uint32(18).fork()).ldelim();
     return writer;
   },
-  encode(message: RoundOpened): readonly Uint8Array[] {
-    return [RoundOpened.write(message, Writer.create()).finish()];
+  encode(message: ElectionStarted): readonly Uint8Array[] {
+    return [ElectionStarted.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): RoundOpened {
+  read(reader: Reader, end: number): ElectionStarted {
     let topicId_: TopicId = '' as TopicId;
     let state_: PartitionState | undefined = undefined;
     while (reader.pos < end) {
@@ -854,8 +854,8 @@ export const RoundOpened = {
     checkEnd(reader, end);
     return { topicId: topicId_, state: state_ };
   },
-  decode(bytes: Uint8Array): RoundOpened {
-    return decodeMessage('RoundOpened', bytes, (reader) => RoundOpened.read(reader, reader.len));
+  decode(bytes: Uint8Array): ElectionStarted {
+    return decodeMessage('ElectionStarted', bytes, (reader) => ElectionStarted.read(reader, reader.len));
   },
 };
 
@@ -923,7 +923,7 @@ export interface PartitionState {
   readonly uncleanEpoch?: LeaderEpoch | undefined;
   /** The target of a leadership transfer, or the preferred winner during an election. */
   readonly successor?: NodeId | undefined;
-  readonly roundPurpose: RoundPurpose;
+  readonly electionCause: ElectionCause;
   /** The replicas before the reassignment, or before the first of several that superseded each
    * other. Used only for cancellation, which also works without it. */
   readonly formerReplicas: readonly NodeId[];
@@ -949,7 +949,7 @@ export const PartitionState = {
     if (message.suspects.length > 0) { writer.uint32(106).fork(); for (const item of message.suspects) writer.uint32(item); writer.ldelim(); }
     if (message.uncleanEpoch !== undefined) writeVarint64(writer.uint32(112), 'uint64', message.uncleanEpoch);
     if (message.successor !== undefined) writer.uint32(120).uint32(message.successor);
-    if (message.roundPurpose !== 'unspecified') writer.uint32(128).int32(RoundPurpose.toWire(message.roundPurpose));
+    if (message.electionCause !== 'unspecified') writer.uint32(128).int32(ElectionCause.toWire(message.electionCause));
     if (message.formerReplicas.length > 0) { writer.uint32(138).fork(); for (const item of message.formerReplicas) writer.uint32(item); writer.ldelim(); }
     if (message.unconfirmed.length > 0) { writer.uint32(146).fork(); for (const item of message.unconfirmed) writer.uint32(item); writer.ldelim(); }
     return writer;
@@ -973,7 +973,7 @@ export const PartitionState = {
     const suspects_: NodeId[] = [];
     let uncleanEpoch_: LeaderEpoch | undefined = undefined;
     let successor_: NodeId | undefined = undefined;
-    let roundPurpose_: RoundPurpose = 'unspecified';
+    let electionCause_: ElectionCause = 'unspecified';
     const formerReplicas_: NodeId[] = [];
     const unconfirmed_: NodeId[] = [];
     while (reader.pos < end) {
@@ -1002,7 +1002,7 @@ export const PartitionState = {
         case 104: checkListLimit(suspects_.length, 'suspects'); suspects_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'suspects'))); break;
         case 112: uncleanEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'unclean_epoch'), 'unclean_epoch'); break;
         case 120: successor_ = applyBrand(makeNodeId, reader.uint32(), 'successor'); break;
-        case 128: roundPurpose_ = RoundPurpose.fromWire(reader.int32()); break;
+        case 128: electionCause_ = ElectionCause.fromWire(reader.int32()); break;
         case 138: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'former_replicas'))); } checkEnd(reader, stop); break; }
         case 136: checkListLimit(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'former_replicas'))); break;
         case 146: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unconfirmed'))); } checkEnd(reader, stop); break; }
@@ -1011,7 +1011,7 @@ export const PartitionState = {
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, roundPurpose: roundPurpose_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, electionCause: electionCause_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_ };
   },
   decode(bytes: Uint8Array): PartitionState {
     return decodeMessage('PartitionState', bytes, (reader) => PartitionState.read(reader, reader.len));
@@ -1061,7 +1061,7 @@ export const ProducerIdsAllocated = {
 export interface RequestDone {
   readonly requestId: string;
   /** The response as its method encodes it, without the revision. */
-  readonly answer: Buffer;
+  readonly response: Buffer;
   /** 0: the revision of this record. */
   readonly revision: Revision;
 }
@@ -1069,7 +1069,7 @@ export interface RequestDone {
 export const RequestDone = {
   write(message: RequestDone, writer: Writer): Writer {
     if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
-    if (message.answer.length > 0) writer.uint32(18).bytes(message.answer);
+    if (message.response.length > 0) writer.uint32(18).bytes(message.response);
     if (message.revision !== 0) writeVarint64(writer.uint32(24), 'uint64', message.revision);
     return writer;
   },
@@ -1078,19 +1078,19 @@ export const RequestDone = {
   },
   read(reader: Reader, end: number): RequestDone {
     let requestId_: string = '';
-    let answer_: Buffer = noBytes;
+    let response_: Buffer = noBytes;
     let revision_: Revision = 0 as Revision;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: requestId_ = countValue(reader.string()); break;
-        case 18: answer_ = countValue(asBuffer(reader.bytes())); break;
+        case 18: response_ = countValue(asBuffer(reader.bytes())); break;
         case 24: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, answer: answer_, revision: revision_ };
+    return { requestId: requestId_, response: response_, revision: revision_ };
   },
   decode(bytes: Uint8Array): RequestDone {
     return decodeMessage('RequestDone', bytes, (reader) => RequestDone.read(reader, reader.len));

@@ -34,8 +34,8 @@ export interface RegisterBrokerRequest {
   readonly port: number;
   readonly peerHost: string;
   readonly peerPort: number;
-  readonly featureMin: number;
-  readonly featureMax: number;
+  readonly minFeatureLevel: number;
+  readonly maxFeatureLevel: number;
   /** Replicas with corruption below their stored end. A full list (20,000) stands for all replicas. */
   readonly damaged: readonly DamagedReplica[];
   readonly listeners: readonly BrokerListener[];
@@ -57,8 +57,8 @@ export const RegisterBrokerRequest = {
     if (message.port !== 0) writer.uint32(80).uint32(message.port);
     if (message.peerHost.length > 0) writer.uint32(90).string(message.peerHost);
     if (message.peerPort !== 0) writer.uint32(96).uint32(message.peerPort);
-    if (message.featureMin !== 0) writer.uint32(104).uint32(message.featureMin);
-    if (message.featureMax !== 0) writer.uint32(112).uint32(message.featureMax);
+    if (message.minFeatureLevel !== 0) writer.uint32(104).uint32(message.minFeatureLevel);
+    if (message.maxFeatureLevel !== 0) writer.uint32(112).uint32(message.maxFeatureLevel);
     for (const item of message.damaged) DamagedReplica.write(item, writer.uint32(122).fork()).ldelim();
     for (const item of message.listeners) BrokerListener.write(item, writer.uint32(258).fork()).ldelim();
     if (message.machine !== undefined) writer.uint32(266).string(message.machine);
@@ -80,8 +80,8 @@ export const RegisterBrokerRequest = {
     let port_: number = 0;
     let peerHost_: string = '';
     let peerPort_: number = 0;
-    let featureMin_: number = 0;
-    let featureMax_: number = 0;
+    let minFeatureLevel_: number = 0;
+    let maxFeatureLevel_: number = 0;
     const damaged_: DamagedReplica[] = [];
     const listeners_: BrokerListener[] = [];
     let machine_: string | undefined = undefined;
@@ -100,8 +100,8 @@ export const RegisterBrokerRequest = {
         case 80: port_ = reader.uint32(); break;
         case 90: peerHost_ = countValue(reader.string()); break;
         case 96: peerPort_ = reader.uint32(); break;
-        case 104: featureMin_ = reader.uint32(); break;
-        case 112: featureMax_ = reader.uint32(); break;
+        case 104: minFeatureLevel_ = reader.uint32(); break;
+        case 112: maxFeatureLevel_ = reader.uint32(); break;
         case 122: checkListLimit(damaged_.length, 'damaged'); damaged_.push(DamagedReplica.read(reader, beginNested(reader))); break;
         case 258: checkListLimit(listeners_.length, 'listeners'); listeners_.push(BrokerListener.read(reader, beginNested(reader))); break;
         case 266: machine_ = countValue(reader.string()); break;
@@ -109,7 +109,7 @@ export const RegisterBrokerRequest = {
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, featureMin: featureMin_, featureMax: featureMax_, damaged: damaged_, listeners: listeners_, machine: machine_ };
+    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, minFeatureLevel: minFeatureLevel_, maxFeatureLevel: maxFeatureLevel_, damaged: damaged_, listeners: listeners_, machine: machine_ };
   },
   decode(bytes: Uint8Array): RegisterBrokerRequest {
     return decodeMessage('RegisterBrokerRequest', bytes, (reader) => RegisterBrokerRequest.read(reader, reader.len));
@@ -359,10 +359,10 @@ export interface PartitionProposal {
   readonly semiSync: SemiSyncChange;
   /** The cause, such as follower lag, for the event journal. */
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   /** Completes a leadership transfer: the leader has stopped appending, and this successor has
    * stored its whole log. */
-  readonly handedOverTo?: NodeId | undefined;
+  readonly transferredTo?: NodeId | undefined;
   /** The semi-sync replica count that later elections must assume. Set with OPEN and SETTLE. */
   readonly semiSyncReplicas: number;
   /** The leader cannot lead in this epoch and requests an election. */
@@ -381,8 +381,8 @@ export const PartitionProposal = {
     for (const item of message.isr) IsrMember.write(item, writer.uint32(42).fork()).ldelim();
     if (message.semiSync !== 'unspecified') writer.uint32(48).int32(SemiSyncChange.toWire(message.semiSync));
     if (message.reason.length > 0) writer.uint32(58).string(message.reason);
-    for (const [key, value] of message.evidence) { writer.uint32(66).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
-    if (message.handedOverTo !== undefined) writer.uint32(72).uint32(message.handedOverTo);
+    for (const [key, value] of message.details) { writer.uint32(66).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.transferredTo !== undefined) writer.uint32(72).uint32(message.transferredTo);
     if (message.semiSyncReplicas !== 0) writer.uint32(80).uint32(message.semiSyncReplicas);
     if (message.resigns) writer.uint32(88).bool(message.resigns);
     if (message.offeredTo !== undefined) writer.uint32(96).uint32(message.offeredTo);
@@ -399,8 +399,8 @@ export const PartitionProposal = {
     const isr_: IsrMember[] = [];
     let semiSync_: SemiSyncChange = 'unspecified';
     let reason_: string = '';
-    const evidence_: Map<string, string> = new Map();
-    let handedOverTo_: NodeId | undefined = undefined;
+    const details_: Map<string, string> = new Map();
+    let transferredTo_: NodeId | undefined = undefined;
     let semiSyncReplicas_: number = 0;
     let resigns_: boolean = false;
     let offeredTo_: NodeId | undefined = undefined;
@@ -415,16 +415,16 @@ export const PartitionProposal = {
         case 48: semiSync_ = SemiSyncChange.fromWire(reader.int32()); break;
         case 58: reason_ = countValue(reader.string()); break;
         case 66: {
-          checkListLimit(evidence_.size, 'evidence'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          checkListLimit(details_.size, 'details'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
           while (reader.pos < stop) {
             const inner = reader.tag();
             if (inner === 10) key = countValue(reader.string());
             else if (inner === 18) value = countValue(reader.string());
             else reader.skipType(inner & 7, 0, inner >>> 3);
           }
-          checkEnd(reader, stop); evidence_.set(countLongName(key), value ?? ''); break;
+          checkEnd(reader, stop); details_.set(countLongName(key), value ?? ''); break;
         }
-        case 72: handedOverTo_ = applyBrand(makeNodeId, reader.uint32(), 'handed_over_to'); break;
+        case 72: transferredTo_ = applyBrand(makeNodeId, reader.uint32(), 'transferred_to'); break;
         case 80: semiSyncReplicas_ = reader.uint32(); break;
         case 88: resigns_ = reader.bool(); break;
         case 96: offeredTo_ = applyBrand(makeNodeId, reader.uint32(), 'offered_to'); break;
@@ -432,7 +432,7 @@ export const PartitionProposal = {
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, evidence: evidence_, handedOverTo: handedOverTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_, offeredTo: offeredTo_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, details: details_, transferredTo: transferredTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_, offeredTo: offeredTo_ };
   },
   decode(bytes: Uint8Array): PartitionProposal {
     return decodeMessage('PartitionProposal', bytes, (reader) => PartitionProposal.read(reader, reader.len));
@@ -474,23 +474,23 @@ export const IsrMember = {
 };
 
 export interface AlterPartitionsResponse {
-  readonly partitions: readonly ProposalAnswer[];
+  readonly partitions: readonly PartitionProposalResult[];
 }
 
 export const AlterPartitionsResponse = {
   write(message: AlterPartitionsResponse, writer: Writer): Writer {
-    for (const item of message.partitions) ProposalAnswer.write(item, writer.uint32(10).fork()).ldelim();
+    for (const item of message.partitions) PartitionProposalResult.write(item, writer.uint32(10).fork()).ldelim();
     return writer;
   },
   encode(message: AlterPartitionsResponse): readonly Uint8Array[] {
     return [AlterPartitionsResponse.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): AlterPartitionsResponse {
-    const partitions_: ProposalAnswer[] = [];
+    const partitions_: PartitionProposalResult[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: checkListLimit(partitions_.length, 'partitions'); partitions_.push(ProposalAnswer.read(reader, beginNested(reader))); break;
+        case 10: checkListLimit(partitions_.length, 'partitions'); partitions_.push(PartitionProposalResult.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -502,7 +502,7 @@ export const AlterPartitionsResponse = {
   },
 };
 
-export interface ProposalAnswer {
+export interface PartitionProposalResult {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   /** An error code, or empty if the proposal was committed. */
@@ -515,8 +515,8 @@ export interface ProposalAnswer {
   readonly semiSyncReplicas: number;
 }
 
-export const ProposalAnswer = {
-  write(message: ProposalAnswer, writer: Writer): Writer {
+export const PartitionProposalResult = {
+  write(message: PartitionProposalResult, writer: Writer): Writer {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
     if (message.code.length > 0) writer.uint32(26).string(message.code);
@@ -526,10 +526,10 @@ export const ProposalAnswer = {
     if (message.semiSyncReplicas !== 0) writer.uint32(56).uint32(message.semiSyncReplicas);
     return writer;
   },
-  encode(message: ProposalAnswer): readonly Uint8Array[] {
-    return [ProposalAnswer.write(message, Writer.create()).finish()];
+  encode(message: PartitionProposalResult): readonly Uint8Array[] {
+    return [PartitionProposalResult.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): ProposalAnswer {
+  read(reader: Reader, end: number): PartitionProposalResult {
     let topicId_: TopicId = '' as TopicId;
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let code_: string = '';
@@ -555,51 +555,51 @@ export const ProposalAnswer = {
     checkEnd(reader, end);
     return { topicId: topicId_, partition: partition_, code: code_, partitionEpoch: partitionEpoch_, isr: isr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_ };
   },
-  decode(bytes: Uint8Array): ProposalAnswer {
-    return decodeMessage('ProposalAnswer', bytes, (reader) => ProposalAnswer.read(reader, reader.len));
+  decode(bytes: Uint8Array): PartitionProposalResult {
+    return decodeMessage('PartitionProposalResult', bytes, (reader) => PartitionProposalResult.read(reader, reader.len));
   },
 };
 
 /** Election reports. Sent to every controller when an election starts, and again on request. */
-export interface PromiseAnswersRequest {
+export interface ElectionReportsRequest {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
-  readonly answers: readonly PromiseAnswer[];
+  readonly reports: readonly PartitionElectionReport[];
 }
 
-export const PromiseAnswersRequest = {
-  write(message: PromiseAnswersRequest, writer: Writer): Writer {
+export const ElectionReportsRequest = {
+  write(message: ElectionReportsRequest, writer: Writer): Writer {
     if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
     if (message.brokerEpoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.brokerEpoch);
-    for (const item of message.answers) PromiseAnswer.write(item, writer.uint32(26).fork()).ldelim();
+    for (const item of message.reports) PartitionElectionReport.write(item, writer.uint32(26).fork()).ldelim();
     return writer;
   },
-  encode(message: PromiseAnswersRequest): readonly Uint8Array[] {
-    return [PromiseAnswersRequest.write(message, Writer.create()).finish()];
+  encode(message: ElectionReportsRequest): readonly Uint8Array[] {
+    return [ElectionReportsRequest.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): PromiseAnswersRequest {
+  read(reader: Reader, end: number): ElectionReportsRequest {
     let nodeId_: NodeId = 0 as NodeId;
     let brokerEpoch_: BrokerEpoch = 0 as BrokerEpoch;
-    const answers_: PromiseAnswer[] = [];
+    const reports_: PartitionElectionReport[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
         case 16: brokerEpoch_ = applyBrand(makeBrokerEpoch, readVarint64(reader, 'uint64', 'broker_epoch'), 'broker_epoch'); break;
-        case 26: checkListLimit(answers_.length, 'answers'); answers_.push(PromiseAnswer.read(reader, beginNested(reader))); break;
+        case 26: checkListLimit(reports_.length, 'reports'); reports_.push(PartitionElectionReport.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, answers: answers_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, reports: reports_ };
   },
-  decode(bytes: Uint8Array): PromiseAnswersRequest {
-    return decodeMessage('PromiseAnswersRequest', bytes, (reader) => PromiseAnswersRequest.read(reader, reader.len));
+  decode(bytes: Uint8Array): ElectionReportsRequest {
+    return decodeMessage('ElectionReportsRequest', bytes, (reader) => ElectionReportsRequest.read(reader, reader.len));
   },
 };
 
 /** A replica's election report. The replica accepts nothing more from earlier leader epochs. */
-export interface PromiseAnswer {
+export interface PartitionElectionReport {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   /** The leader epoch of the election. */
@@ -615,8 +615,8 @@ export interface PromiseAnswer {
   readonly logStart: Offset;
 }
 
-export const PromiseAnswer = {
-  write(message: PromiseAnswer, writer: Writer): Writer {
+export const PartitionElectionReport = {
+  write(message: PartitionElectionReport, writer: Writer): Writer {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
     if (message.leaderEpoch !== 0) writeVarint64(writer.uint32(24), 'uint64', message.leaderEpoch);
@@ -628,10 +628,10 @@ export const PromiseAnswer = {
     if (message.logStart !== 0) writeVarint64(writer.uint32(72), 'uint64', message.logStart);
     return writer;
   },
-  encode(message: PromiseAnswer): readonly Uint8Array[] {
-    return [PromiseAnswer.write(message, Writer.create()).finish()];
+  encode(message: PartitionElectionReport): readonly Uint8Array[] {
+    return [PartitionElectionReport.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): PromiseAnswer {
+  read(reader: Reader, end: number): PartitionElectionReport {
     let topicId_: TopicId = '' as TopicId;
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let leaderEpoch_: LeaderEpoch = 0 as LeaderEpoch;
@@ -659,22 +659,22 @@ export const PromiseAnswer = {
     checkEnd(reader, end);
     return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_, logStart: logStart_ };
   },
-  decode(bytes: Uint8Array): PromiseAnswer {
-    return decodeMessage('PromiseAnswer', bytes, (reader) => PromiseAnswer.read(reader, reader.len));
+  decode(bytes: Uint8Array): PartitionElectionReport {
+    return decodeMessage('PartitionElectionReport', bytes, (reader) => PartitionElectionReport.read(reader, reader.len));
   },
 };
 
-export interface PromiseAnswersResponse {
+export interface ElectionReportsResponse {
 }
 
-export const PromiseAnswersResponse = {
-  write(message: PromiseAnswersResponse, writer: Writer): Writer {
+export const ElectionReportsResponse = {
+  write(message: ElectionReportsResponse, writer: Writer): Writer {
     return writer;
   },
-  encode(message: PromiseAnswersResponse): readonly Uint8Array[] {
-    return [PromiseAnswersResponse.write(message, Writer.create()).finish()];
+  encode(message: ElectionReportsResponse): readonly Uint8Array[] {
+    return [ElectionReportsResponse.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): PromiseAnswersResponse {
+  read(reader: Reader, end: number): ElectionReportsResponse {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -684,8 +684,8 @@ export const PromiseAnswersResponse = {
     checkEnd(reader, end);
     return {  };
   },
-  decode(bytes: Uint8Array): PromiseAnswersResponse {
-    return decodeMessage('PromiseAnswersResponse', bytes, (reader) => PromiseAnswersResponse.read(reader, reader.len));
+  decode(bytes: Uint8Array): ElectionReportsResponse {
+    return decodeMessage('ElectionReportsResponse', bytes, (reader) => ElectionReportsResponse.read(reader, reader.len));
   },
 };
 
@@ -821,7 +821,7 @@ export const AllocateProducerIdsResponse = {
 };
 
 /** Sent by a node without a cluster to discover its peers' storage and cluster IDs. */
-export interface MeetRequest {
+export interface DiscoverRequest {
   readonly nodeId: NodeId;
   /** The ID of the sender's data directory, which may not be formatted yet. */
   readonly storageId: StorageId;
@@ -829,17 +829,17 @@ export interface MeetRequest {
   readonly formation?: Formation | undefined;
 }
 
-export const MeetRequest = {
-  write(message: MeetRequest, writer: Writer): Writer {
+export const DiscoverRequest = {
+  write(message: DiscoverRequest, writer: Writer): Writer {
     if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
     if (message.storageId.length > 0) writer.uint32(18).string(message.storageId);
     if (message.formation !== undefined) Formation.write(message.formation, writer.uint32(26).fork()).ldelim();
     return writer;
   },
-  encode(message: MeetRequest): readonly Uint8Array[] {
-    return [MeetRequest.write(message, Writer.create()).finish()];
+  encode(message: DiscoverRequest): readonly Uint8Array[] {
+    return [DiscoverRequest.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): MeetRequest {
+  read(reader: Reader, end: number): DiscoverRequest {
     let nodeId_: NodeId = 0 as NodeId;
     let storageId_: StorageId = '' as StorageId;
     let formation_: Formation | undefined = undefined;
@@ -855,54 +855,54 @@ export const MeetRequest = {
     checkEnd(reader, end);
     return { nodeId: nodeId_, storageId: storageId_, formation: formation_ };
   },
-  decode(bytes: Uint8Array): MeetRequest {
-    return decodeMessage('MeetRequest', bytes, (reader) => MeetRequest.read(reader, reader.len));
+  decode(bytes: Uint8Array): DiscoverRequest {
+    return decodeMessage('DiscoverRequest', bytes, (reader) => DiscoverRequest.read(reader, reader.len));
   },
 };
 
-export interface MeetResponse {
+export interface DiscoverResponse {
   readonly storageId: StorageId;
   /** Set if the node belongs to a cluster, possibly as a result of this request. */
   readonly clusterId?: string | undefined;
   /** The highest feature level that the node supports. */
-  readonly featureMax: number;
+  readonly maxFeatureLevel: number;
 }
 
-export const MeetResponse = {
-  write(message: MeetResponse, writer: Writer): Writer {
+export const DiscoverResponse = {
+  write(message: DiscoverResponse, writer: Writer): Writer {
     if (message.storageId.length > 0) writer.uint32(10).string(message.storageId);
     if (message.clusterId !== undefined) writer.uint32(18).string(message.clusterId);
-    if (message.featureMax !== 0) writer.uint32(24).uint32(message.featureMax);
+    if (message.maxFeatureLevel !== 0) writer.uint32(24).uint32(message.maxFeatureLevel);
     return writer;
   },
-  encode(message: MeetResponse): readonly Uint8Array[] {
-    return [MeetResponse.write(message, Writer.create()).finish()];
+  encode(message: DiscoverResponse): readonly Uint8Array[] {
+    return [DiscoverResponse.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): MeetResponse {
+  read(reader: Reader, end: number): DiscoverResponse {
     let storageId_: StorageId = '' as StorageId;
     let clusterId_: string | undefined = undefined;
-    let featureMax_: number = 0;
+    let maxFeatureLevel_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: storageId_ = countValue(applyBrand(makeStorageId, reader.string(), 'storage_id')); break;
         case 18: clusterId_ = countValue(reader.string()); break;
-        case 24: featureMax_ = reader.uint32(); break;
+        case 24: maxFeatureLevel_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { storageId: storageId_, clusterId: clusterId_, featureMax: featureMax_ };
+    return { storageId: storageId_, clusterId: clusterId_, maxFeatureLevel: maxFeatureLevel_ };
   },
-  decode(bytes: Uint8Array): MeetResponse {
-    return decodeMessage('MeetResponse', bytes, (reader) => MeetResponse.read(reader, reader.len));
+  decode(bytes: Uint8Array): DiscoverResponse {
+    return decodeMessage('DiscoverResponse', bytes, (reader) => DiscoverResponse.read(reader, reader.len));
   },
 };
 
 /** The identity and initial voters of a cluster being bootstrapped. */
 export interface Formation {
   readonly clusterId: ClusterId;
-  readonly voters: readonly FoundingVoter[];
+  readonly voters: readonly InitialVoter[];
   /** The highest level that all initial voters support. */
   readonly featureLevel: number;
 }
@@ -910,7 +910,7 @@ export interface Formation {
 export const Formation = {
   write(message: Formation, writer: Writer): Writer {
     if (message.clusterId.length > 0) writer.uint32(10).string(message.clusterId);
-    for (const item of message.voters) FoundingVoter.write(item, writer.uint32(18).fork()).ldelim();
+    for (const item of message.voters) InitialVoter.write(item, writer.uint32(18).fork()).ldelim();
     if (message.featureLevel !== 0) writer.uint32(24).uint32(message.featureLevel);
     return writer;
   },
@@ -919,13 +919,13 @@ export const Formation = {
   },
   read(reader: Reader, end: number): Formation {
     let clusterId_: ClusterId = '' as ClusterId;
-    const voters_: FoundingVoter[] = [];
+    const voters_: InitialVoter[] = [];
     let featureLevel_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: clusterId_ = countValue(applyBrand(makeClusterId, reader.string(), 'cluster_id')); break;
-        case 18: checkListLimit(voters_.length, 'voters'); voters_.push(FoundingVoter.read(reader, beginNested(reader))); break;
+        case 18: checkListLimit(voters_.length, 'voters'); voters_.push(InitialVoter.read(reader, beginNested(reader))); break;
         case 24: featureLevel_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
@@ -938,21 +938,21 @@ export const Formation = {
   },
 };
 
-export interface FoundingVoter {
+export interface InitialVoter {
   readonly nodeId: NodeId;
   readonly storageId: StorageId;
 }
 
-export const FoundingVoter = {
-  write(message: FoundingVoter, writer: Writer): Writer {
+export const InitialVoter = {
+  write(message: InitialVoter, writer: Writer): Writer {
     if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
     if (message.storageId.length > 0) writer.uint32(18).string(message.storageId);
     return writer;
   },
-  encode(message: FoundingVoter): readonly Uint8Array[] {
-    return [FoundingVoter.write(message, Writer.create()).finish()];
+  encode(message: InitialVoter): readonly Uint8Array[] {
+    return [InitialVoter.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): FoundingVoter {
+  read(reader: Reader, end: number): InitialVoter {
     let nodeId_: NodeId = 0 as NodeId;
     let storageId_: StorageId = '' as StorageId;
     while (reader.pos < end) {
@@ -966,8 +966,8 @@ export const FoundingVoter = {
     checkEnd(reader, end);
     return { nodeId: nodeId_, storageId: storageId_ };
   },
-  decode(bytes: Uint8Array): FoundingVoter {
-    return decodeMessage('FoundingVoter', bytes, (reader) => FoundingVoter.read(reader, reader.len));
+  decode(bytes: Uint8Array): InitialVoter {
+    return decodeMessage('InitialVoter', bytes, (reader) => InitialVoter.read(reader, reader.len));
   },
 };
 
@@ -1069,7 +1069,7 @@ export interface RecordedEvent {
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;
-  readonly evidence: ReadonlyMap<string, string>;
+  readonly details: ReadonlyMap<string, string>;
   readonly revision: Revision;
 }
 
@@ -1080,7 +1080,7 @@ export const RecordedEvent = {
     if (message.kind.length > 0) writer.uint32(26).string(message.kind);
     if (message.subject.length > 0) writer.uint32(34).string(message.subject);
     if (message.reason.length > 0) writer.uint32(42).string(message.reason);
-    for (const [key, value] of message.evidence) { writer.uint32(50).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const [key, value] of message.details) { writer.uint32(50).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.revision !== 0) writeVarint64(writer.uint32(56), 'uint64', message.revision);
     return writer;
   },
@@ -1093,7 +1093,7 @@ export const RecordedEvent = {
     let kind_: string = '';
     let subject_: string = '';
     let reason_: string = '';
-    const evidence_: Map<string, string> = new Map();
+    const details_: Map<string, string> = new Map();
     let revision_: Revision = 0 as Revision;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -1104,21 +1104,21 @@ export const RecordedEvent = {
         case 34: subject_ = countValue(reader.string()); break;
         case 42: reason_ = countValue(reader.string()); break;
         case 50: {
-          checkListLimit(evidence_.size, 'evidence'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          checkListLimit(details_.size, 'details'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
           while (reader.pos < stop) {
             const inner = reader.tag();
             if (inner === 10) key = countValue(reader.string());
             else if (inner === 18) value = countValue(reader.string());
             else reader.skipType(inner & 7, 0, inner >>> 3);
           }
-          checkEnd(reader, stop); evidence_.set(countLongName(key), value ?? ''); break;
+          checkEnd(reader, stop); details_.set(countLongName(key), value ?? ''); break;
         }
         case 56: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, evidence: evidence_, revision: revision_ };
+    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
   },
   decode(bytes: Uint8Array): RecordedEvent {
     return decodeMessage('RecordedEvent', bytes, (reader) => RecordedEvent.read(reader, reader.len));

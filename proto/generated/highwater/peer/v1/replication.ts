@@ -162,7 +162,7 @@ export const ReplicaReport = {
 };
 
 export interface LeaderFrame {
-  readonly opened: readonly OpenAnswer[];
+  readonly opened: readonly OpenReplicaResult[];
   /** Describes the batches in the frame's payload, in order. */
   readonly batches: readonly SlotBatches[];
   readonly watermarks: readonly SlotWatermark[];
@@ -170,7 +170,7 @@ export interface LeaderFrame {
 
 export const LeaderFrame = {
   write(message: LeaderFrame, writer: Writer): Writer {
-    for (const item of message.opened) OpenAnswer.write(item, writer.uint32(10).fork()).ldelim();
+    for (const item of message.opened) OpenReplicaResult.write(item, writer.uint32(10).fork()).ldelim();
     for (const item of message.batches) SlotBatches.write(item, writer.uint32(18).fork()).ldelim();
     for (const item of message.watermarks) SlotWatermark.write(item, writer.uint32(26).fork()).ldelim();
     return writer;
@@ -179,13 +179,13 @@ export const LeaderFrame = {
     return [LeaderFrame.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): LeaderFrame {
-    const opened_: OpenAnswer[] = [];
+    const opened_: OpenReplicaResult[] = [];
     const batches_: SlotBatches[] = [];
     const watermarks_: SlotWatermark[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: checkListLimit(opened_.length, 'opened'); opened_.push(OpenAnswer.read(reader, beginNested(reader))); break;
+        case 10: checkListLimit(opened_.length, 'opened'); opened_.push(OpenReplicaResult.read(reader, beginNested(reader))); break;
         case 18: checkListLimit(batches_.length, 'batches'); batches_.push(SlotBatches.read(reader, beginNested(reader))); break;
         case 26: checkListLimit(watermarks_.length, 'watermarks'); watermarks_.push(SlotWatermark.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
@@ -199,50 +199,50 @@ export const LeaderFrame = {
   },
 };
 
-export interface OpenAnswer {
+export interface OpenReplicaResult {
   readonly slot: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly stream: number;
-  readonly answer: { readonly kind: 'start'; readonly value: StreamStart } | { readonly kind: 'diverging'; readonly value: Divergence } | { readonly kind: 'refused'; readonly value: string } | { readonly kind: 'reset'; readonly value: Reset } | undefined;
+  readonly result: { readonly kind: 'start'; readonly value: StreamStart } | { readonly kind: 'diverging'; readonly value: Divergence } | { readonly kind: 'refused'; readonly value: string } | { readonly kind: 'reset'; readonly value: Reset } | undefined;
 }
 
-export const OpenAnswer = {
-  write(message: OpenAnswer, writer: Writer): Writer {
+export const OpenReplicaResult = {
+  write(message: OpenReplicaResult, writer: Writer): Writer {
     if (message.slot !== 0) writer.uint32(8).uint32(message.slot);
     if (message.leaderEpoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.leaderEpoch);
     if (message.stream !== 0) writeVarint64(writer.uint32(56), 'uint64', message.stream);
-    if (message.answer?.kind === 'start') StreamStart.write(message.answer.value, writer.uint32(26).fork()).ldelim();
-    if (message.answer?.kind === 'diverging') Divergence.write(message.answer.value, writer.uint32(34).fork()).ldelim();
-    if (message.answer?.kind === 'refused') writer.uint32(42).string(message.answer.value);
-    if (message.answer?.kind === 'reset') Reset.write(message.answer.value, writer.uint32(50).fork()).ldelim();
+    if (message.result?.kind === 'start') StreamStart.write(message.result.value, writer.uint32(26).fork()).ldelim();
+    if (message.result?.kind === 'diverging') Divergence.write(message.result.value, writer.uint32(34).fork()).ldelim();
+    if (message.result?.kind === 'refused') writer.uint32(42).string(message.result.value);
+    if (message.result?.kind === 'reset') Reset.write(message.result.value, writer.uint32(50).fork()).ldelim();
     return writer;
   },
-  encode(message: OpenAnswer): readonly Uint8Array[] {
-    return [OpenAnswer.write(message, Writer.create()).finish()];
+  encode(message: OpenReplicaResult): readonly Uint8Array[] {
+    return [OpenReplicaResult.write(message, Writer.create()).finish()];
   },
-  read(reader: Reader, end: number): OpenAnswer {
+  read(reader: Reader, end: number): OpenReplicaResult {
     let slot_: number = 0;
     let leaderEpoch_: LeaderEpoch = 0 as LeaderEpoch;
     let stream_: number = 0;
-    let answer_: OpenAnswer['answer'];
+    let result_: OpenReplicaResult['result'];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: slot_ = reader.uint32(); break;
         case 16: leaderEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'leader_epoch'), 'leader_epoch'); break;
         case 56: stream_ = readVarint64(reader, 'uint64', 'stream'); break;
-        case 26: answer_ = { kind: 'start', value: StreamStart.read(reader, beginNested(reader)) }; break;
-        case 34: answer_ = { kind: 'diverging', value: Divergence.read(reader, beginNested(reader)) }; break;
-        case 42: answer_ = { kind: 'refused', value: countValue(reader.string()) }; break;
-        case 50: answer_ = { kind: 'reset', value: Reset.read(reader, beginNested(reader)) }; break;
+        case 26: result_ = { kind: 'start', value: StreamStart.read(reader, beginNested(reader)) }; break;
+        case 34: result_ = { kind: 'diverging', value: Divergence.read(reader, beginNested(reader)) }; break;
+        case 42: result_ = { kind: 'refused', value: countValue(reader.string()) }; break;
+        case 50: result_ = { kind: 'reset', value: Reset.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { slot: slot_, leaderEpoch: leaderEpoch_, stream: stream_, answer: answer_ };
+    return { slot: slot_, leaderEpoch: leaderEpoch_, stream: stream_, result: result_ };
   },
-  decode(bytes: Uint8Array): OpenAnswer {
-    return decodeMessage('OpenAnswer', bytes, (reader) => OpenAnswer.read(reader, reader.len));
+  decode(bytes: Uint8Array): OpenReplicaResult {
+    return decodeMessage('OpenReplicaResult', bytes, (reader) => OpenReplicaResult.read(reader, reader.len));
   },
 };
 

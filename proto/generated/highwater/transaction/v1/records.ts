@@ -14,7 +14,7 @@ export interface StoredTransaction {
   readonly previous?: ProducerIdentity | undefined;
   /** The identity that wrote the current or last transaction. */
   readonly writer?: ProducerIdentity | undefined;
-  readonly instance: string;
+  readonly instanceId: string;
   readonly timeoutMs: number;
   readonly number: number;
   readonly participants: readonly StoredParticipant[];
@@ -32,7 +32,7 @@ export const StoredTransaction = {
     if (message.producer !== undefined) ProducerIdentity.write(message.producer, writer.uint32(26).fork()).ldelim();
     if (message.previous !== undefined) ProducerIdentity.write(message.previous, writer.uint32(34).fork()).ldelim();
     if (message.writer !== undefined) ProducerIdentity.write(message.writer, writer.uint32(42).fork()).ldelim();
-    if (message.instance.length > 0) writer.uint32(50).string(message.instance);
+    if (message.instanceId.length > 0) writer.uint32(50).string(message.instanceId);
     if (message.timeoutMs !== 0) writer.uint32(56).uint32(message.timeoutMs);
     if (message.number !== 0) writeVarint64(writer.uint32(64), 'uint64', message.number);
     for (const item of message.participants) StoredParticipant.write(item, writer.uint32(74).fork()).ldelim();
@@ -50,7 +50,7 @@ export const StoredTransaction = {
     let producer_: ProducerIdentity | undefined = undefined;
     let previous_: ProducerIdentity | undefined = undefined;
     let writer_: ProducerIdentity | undefined = undefined;
-    let instance_: string = '';
+    let instanceId_: string = '';
     let timeoutMs_: number = 0;
     let number_: number = 0;
     const participants_: StoredParticipant[] = [];
@@ -65,7 +65,7 @@ export const StoredTransaction = {
         case 26: producer_ = ProducerIdentity.read(reader, beginNested(reader)); break;
         case 34: previous_ = ProducerIdentity.read(reader, beginNested(reader)); break;
         case 42: writer_ = ProducerIdentity.read(reader, beginNested(reader)); break;
-        case 50: instance_ = countValue(reader.string()); break;
+        case 50: instanceId_ = countValue(reader.string()); break;
         case 56: timeoutMs_ = reader.uint32(); break;
         case 64: number_ = readVarint64(reader, 'uint64', 'number'); break;
         case 74: checkListLimit(participants_.length, 'participants', 10000); participants_.push(StoredParticipant.read(reader, beginNested(reader))); break;
@@ -76,7 +76,7 @@ export const StoredTransaction = {
       }
     }
     checkEnd(reader, end);
-    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instance: instance_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_ };
+    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instanceId: instanceId_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_ };
   },
   decode(bytes: Uint8Array): StoredTransaction {
     return decodeMessage('StoredTransaction', bytes, (reader) => StoredTransaction.read(reader, reader.len));

@@ -19,7 +19,7 @@ function topic(name: string, partitions: number): AssignableTopic {
 function members(count: number, topics: readonly AssignableTopic[]) {
   return Array.from({ length: count }, (_, index) => ({
     member: `m${index}`,
-    instance: '',
+    instanceId: '',
     topics,
     target: new Set<PartitionKey>(),
   }));
@@ -31,7 +31,7 @@ describe('uniform assignor', () => {
     const lookups = (partitions: number): number => {
       const topics = [topic('a', partitions)];
       const all = Array.from({ length: partitions }, (_, at) => partitionKey(topicIdFor('a'), at));
-      const holder = { member: 'holder', instance: '', topics, target: new Set(all) };
+      const holder = { member: 'holder', instanceId: '', topics, target: new Set(all) };
       const candidates = [...idle, holder, { ...holder, member: 'new', target: new Set<never>() }];
       expect(assign('uniform', candidates).get('new')?.size).toBe(partitions / 2);
       return countCalls(Set.prototype, 'has', () => assign('uniform', candidates));

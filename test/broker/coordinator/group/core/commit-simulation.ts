@@ -183,5 +183,11 @@ function receiveAssignment(actor: Actor, group: GroupState): void {
 }
 
 function entry(partition: PartitionKey, at: number): Commit['offsets'][number] {
-  return { partition, offset: offset(at), leaderEpoch: leaderEpoch(1), note: '', committedAtMs: 0 };
+  return {
+    partition,
+    offset: offset(at),
+    leaderEpoch: leaderEpoch(1),
+    metadata: '',
+    committedAtMs: 0,
+  };
 }

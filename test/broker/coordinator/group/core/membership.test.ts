@@ -92,20 +92,20 @@ describe('group membership', () => {
   });
 
   it('gives a restarted static member its partitions and fences its predecessor', () => {
-    const instance = { instance: 'one' };
+    const instanceId = { instanceId: 'one' };
     let group = apply(
       emptyGroup('g'),
-      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instance), catalog),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instanceId), catalog),
     );
     const before = group.generation;
-    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instance), catalog));
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instanceId), catalog));
     expect([...group.members.keys()]).toEqual(['m2']);
     expect(sizes(group)).toEqual([4]);
     const entry = {
       partition: key(0),
       offset: offset(5),
       leaderEpoch: leaderEpoch(1),
-      note: '',
+      metadata: '',
       committedAtMs: 0,
     };
     const old = { member: 'm1', generation: before, offsets: [entry] };
@@ -116,14 +116,17 @@ describe('group membership', () => {
   });
 
   it('keeps the range of a restarted static member in the next rebalance', () => {
-    const range = (instance: string) => ({ instance, assignor: 'range' });
+    const range = (instanceId: string) => ({ instanceId, assignor: 'range' });
     let group = emptyGroup('g');
-    for (const [member, instance] of [
+    for (const [member, instanceId] of [
       ['m1', 'one'],
       ['m2', 'two'],
       ['m3', 'one'],
     ] as const)
-      group = apply(group, decideJoin(group, joinRequest(member, ['b'], range(instance)), catalog));
+      group = apply(
+        group,
+        decideJoin(group, joinRequest(member, ['b'], range(instanceId)), catalog),
+      );
     group = apply(group, decideRebalance(group, catalog));
     expect([...(group.members.get('m3')?.target ?? [])]).toEqual([
       partitionKey(topicIdFor('b'), 0),
@@ -131,18 +134,18 @@ describe('group membership', () => {
   });
 
   it('rejects a static member that was replaced while disconnected', () => {
-    const instance = { instance: 'one' };
+    const instanceId = { instanceId: 'one' };
     let group = apply(
       emptyGroup('g'),
-      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instance), catalog),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instanceId), catalog),
     );
     const { generation } = group;
-    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instance), catalog));
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instanceId), catalog));
     expect(
-      decideJoin(group, joinRequest('m1', ['a'], { ...instance, generation }), catalog),
-    ).toMatchObject({ code: 'UNKNOWN_MEMBER', facts: { replaced: true } });
+      decideJoin(group, joinRequest('m1', ['a'], { ...instanceId, generation }), catalog),
+    ).toMatchObject({ code: 'UNKNOWN_MEMBER', details: { replaced: true } });
     const left = apply(group, decideRemoval(group, ['m2'], catalog));
-    const back = decideJoin(left, joinRequest('m1', ['a'], { ...instance, generation }), catalog);
+    const back = decideJoin(left, joinRequest('m1', ['a'], { ...instanceId, generation }), catalog);
     expect(sizes(apply(left, back))).toEqual([4]);
   });
 
@@ -151,10 +154,10 @@ describe('group membership', () => {
     for (const member of ['m1', 'm2'])
       group = apply(
         group,
-        decideJoin(group, joinRequest(member, ['a'], { instance: member }), catalog),
+        decideJoin(group, joinRequest(member, ['a'], { instanceId: member }), catalog),
       );
-    const again = (instance: string) =>
-      decideJoin(group, joinRequest('m1', ['a'], { instance }), catalog);
+    const again = (instanceId: string) =>
+      decideJoin(group, joinRequest('m1', ['a'], { instanceId }), catalog);
     expect(again('m2')).toMatchObject({ code: 'INVALID_REQUEST' });
     expect(again('free').kind).toBe('decided');
   });
@@ -175,7 +178,7 @@ describe('group membership', () => {
     const group = apply(emptyGroup('g'), decideJoin(emptyGroup('g'), back, catalog));
     expect(group.generation).toBe(11);
     const entry = { partition: key(0), offset: offset(5), leaderEpoch: leaderEpoch(1) };
-    const late = { ...entry, note: '', committedAtMs: 0 };
+    const late = { ...entry, metadata: '', committedAtMs: 0 };
     const commit = { member: 'm1', generation: 10, offsets: [late] };
     expect(decideCommit(group, commit).errors).toEqual(['STALE_GENERATION']);
     const other = apply(group, decideJoin(group, { ...back, generation: 20 }, catalog));
@@ -245,7 +248,7 @@ describe('group membership', () => {
       partition: key(0),
       offset: offset(5),
       leaderEpoch: leaderEpoch(1),
-      note: '',
+      metadata: '',
       committedAtMs: 0,
     };
     const outside = { member: '', generation: 0, offsets: [entry] };
@@ -264,6 +267,6 @@ describe('group membership', () => {
     if (member === undefined) throw new Error('m1 has joined');
     const session = { lastSeenMs: 100, disconnectedMs: 200 };
     expect(sessionEndsAt(member, session)).toBe(200 + reconnectGraceMs);
-    expect(sessionEndsAt({ ...member, instance: 'one' }, session)).toBe(10_100);
+    expect(sessionEndsAt({ ...member, instanceId: 'one' }, session)).toBe(10_100);
   });
 });

@@ -25,7 +25,7 @@ describe('decideCommit', () => {
       partition: partitionKey(topicIdFor('a'), 0),
       offset: offset(at),
       leaderEpoch: leaderEpoch(1),
-      note: '',
+      metadata: '',
       committedAtMs: 0,
     }));
     expect(decideCommit(emptyGroup('g'), { member: '', generation: 0, offsets })).toMatchObject({
@@ -68,7 +68,7 @@ class GroupTimeline {
       partition: partitionKey(topicIdFor(topic), number),
       offset: offset(5),
       leaderEpoch: leaderEpoch(1),
-      note: '',
+      metadata: '',
       committedAtMs: atMs,
     }));
     const { members, generation } = this.#group;

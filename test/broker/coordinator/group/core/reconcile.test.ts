@@ -105,7 +105,7 @@ class GroupModel {
       partition,
       offset: offset((this.committed.get(partition) ?? 0) + 1),
       leaderEpoch: leaderEpoch(1),
-      note: '',
+      metadata: '',
       committedAtMs: 0,
     }));
     const { generation } = actor;
@@ -113,8 +113,10 @@ class GroupModel {
     decision.errors.forEach((error, index) => {
       const item = offsets[index];
       if (item === undefined) return;
-      const given = this.group.members.get(name)?.held.get(item.partition)?.given;
-      const mayCommit = given !== undefined && actor.generation >= given;
+      const assignedGeneration = this.group.members
+        .get(name)
+        ?.held.get(item.partition)?.assignedGeneration;
+      const mayCommit = assignedGeneration !== undefined && actor.generation >= assignedGeneration;
       expect(error === undefined).toBe(mayCommit);
       if (error === undefined) this.committed.set(item.partition, item.offset);
     });

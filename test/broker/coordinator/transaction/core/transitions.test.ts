@@ -28,8 +28,8 @@ const identity = (id: number, epoch: number) => ({
 });
 const [first, last, fresh] = [identity(1, 0), identity(1, 2), identity(2, 0)];
 
-const init = (state?: TransactionState, current?: ProducerIdentity, instance = '') =>
-  decideInit(state, { timeoutMs: 1_000, current, instance }, context);
+const init = (state?: TransactionState, current?: ProducerIdentity, instanceId = '') =>
+  decideInit(state, { timeoutMs: 1_000, current, instanceId }, context);
 const enlist = (
   state: TransactionState,
   sender: ProducerIdentity,

@@ -38,8 +38,8 @@ describe('fencing a failed broker in batches', () => {
     expect(seen).toEqual(['stopping in 3', 'stopping in 1', 'fenced in 0']);
     const reason = 'the connection was lost and the broker refused a new one';
     expect(world.events.filter(({ subject }) => subject === 'broker 1')).toMatchObject([
-      { kind: 'broker-stopping', reason, evidence: { leaderships: 5 } },
-      { kind: 'broker-fenced', reason, evidence: { leaderships: 1 } },
+      { kind: 'broker-stopping', reason, details: { leaderships: 5 } },
+      { kind: 'broker-fenced', reason, details: { leaderships: 1 } },
     ]);
   });
 

@@ -79,7 +79,7 @@ describe('broker heartbeat', () => {
     expect(world.broker(1).state).toBe('stopping');
     world.settle();
     expect(world.partition('orders').successor).toBe(2);
-    world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(2) }));
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [1, 2, 3] });
     expect(world.heartbeat(1, stop)).toMatchObject({ mayShutDown: true, fenced: true });
@@ -101,9 +101,9 @@ describe('broker heartbeat', () => {
   });
 });
 
-describe('address-shared event', () => {
+describe('duplicate-address event', () => {
   const sharedAddressEvents = ({ events }: DecisionWorld) =>
-    events.filter(({ kind }) => kind === 'address-shared');
+    events.filter(({ kind }) => kind === 'duplicate-address');
 
   it('is emitted when two active brokers advertise the same address', () => {
     const world = new DecisionWorld();
@@ -111,7 +111,7 @@ describe('address-shared event', () => {
     expect(sharedAddressEvents(world)).toEqual([]);
     world.restart(2, 3, { port: world.broker(3).port });
     expect(sharedAddressEvents(world)).toMatchObject([
-      { subject: 'broker 2', evidence: { address: 'localhost:9003', other: 3 } },
+      { subject: 'broker 2', details: { address: 'localhost:9003', other: 3 } },
     ]);
   });
 

@@ -14,7 +14,7 @@ describe('draining or removing a broker', () => {
     const world = worldWithTopic();
     world.commit(decideIntent(world.image, nodeId(1), 'drain'));
     world.settle();
-    world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(2) }));
     for (const id of [1, 2, 3]) world.report('orders', id, 1, 10);
     world.nowMs += 60_000;
     expect(world.settle()).toBe(0);
@@ -26,7 +26,7 @@ describe('draining or removing a broker', () => {
     const error = rejection(decideIntent(world.image, nodeId(3), 'remove'));
     expect(error).toMatchObject({
       code: 'INVALID_REPLICATION_FACTOR',
-      facts: { replicas: 3, left: 2 },
+      details: { replicas: 3, left: 2 },
     });
     expect(rejection(decideIntent(world.image, nodeId(9), 'drain')).code).toBe('UNKNOWN_BROKER');
   });
@@ -78,7 +78,7 @@ describe('broker removal', () => {
     const [other = 0] = world.partition('orders').adding;
     expect([dead, other].toSorted((a, b) => a - b)).toEqual([2, 3]);
     world.propose(world.proposal('orders', [1, other]));
-    world.propose(world.proposal('orders', [1, other], { handedOverTo: nodeId(other) }));
+    world.propose(world.proposal('orders', [1, other], { transferredTo: nodeId(other) }));
     for (const id of [1, other]) world.report('orders', id, 1, 10);
     world.settle();
     expect(world.partition('orders')).toMatchObject({ leader: other, replicas: [other] });
@@ -101,7 +101,7 @@ describe('broker removal', () => {
     world.settle();
     const [last = 0] = world.partition('orders').adding;
     world.propose(world.proposal('orders', [1, last]));
-    world.propose(world.proposal('orders', [1, last], { handedOverTo: nodeId(last) }));
+    world.propose(world.proposal('orders', [1, last], { transferredTo: nodeId(last) }));
     for (const id of [1, last]) world.report('orders', id, 1, 10);
     world.settle();
     expect(world.partition('orders')).toMatchObject({ leader: last, replicas: [last] });
@@ -116,7 +116,7 @@ describe('broker removal', () => {
     world.heartbeat(1, { diskFailing: true });
     for (const id of [2, 3, 4]) world.report('orders', id, 1, id < 4 ? 10 : 0);
     world.propose(world.proposal('orders', [2, 3, 4]));
-    world.propose(world.proposal('orders', [2, 3, 4], { handedOverTo: nodeId(4) }));
+    world.propose(world.proposal('orders', [2, 3, 4], { transferredTo: nodeId(4) }));
     for (const id of [2, 3, 4]) world.report('orders', id, 1, 10);
     // Broker 4 alone would be below the minimum, and broker 1 does not come back.
     expect(world.partition('orders')).toMatchObject({ isr: [2, 3, 4], removing: [2, 3] });
@@ -310,7 +310,7 @@ describe('broker removal with stuck reassignments', () => {
       for (const name of short) {
         const { isr, successor, leaderEpoch } = world.partition(name);
         if (successor === undefined) continue;
-        world.propose(world.proposal(name, [...isr], { handedOverTo: successor }));
+        world.propose(world.proposal(name, [...isr], { transferredTo: successor }));
         for (const id of isr) world.report(name, id, leaderEpoch, 10);
       }
     }

@@ -33,7 +33,7 @@ describe('broker registration', () => {
       isr: [2, 3],
       elr: [],
       suspects: [],
-      roundPurpose: 'leader-lost',
+      electionCause: 'leader-lost',
     });
     expect(world.broker(1).state).toBe('fenced');
   });
@@ -126,7 +126,7 @@ describe('broker registration', () => {
   });
 
   it.each([
-    ['UNSUPPORTED_VERSION', { featureMin: 3, featureMax: 4 }],
+    ['UNSUPPORTED_VERSION', { minFeatureLevel: 3, maxFeatureLevel: 4 }],
     ['INVALID_REQUEST', { port: 0 }],
     ['INVALID_REQUEST', { peerPort: 70_000 }],
     ['INVALID_REQUEST', { host: '' }],

@@ -157,7 +157,7 @@ describe('broker session', () => {
 });
 
 describe('session expiry', () => {
-  it('fences each expired broker in its own change and records the evidence', () => {
+  it('fences each expired broker in its own change and records the details', () => {
     const world = new DecisionWorld();
     world.createTopic('orders', { assignment: [[nodeId(1), nodeId(2), nodeId(3)]] });
     world.settle();
@@ -169,7 +169,7 @@ describe('session expiry', () => {
     expect(fenced.map(({ subject }) => subject)).toEqual(['broker 1', 'broker 2']);
     expect(fenced[0]).toMatchObject({
       reason: 'no heartbeat within the session timeout',
-      evidence: { silentMs: 3000, leaderships: 1, inSync: 1 },
+      details: { silentMs: 3000, leaderships: 1, inSync: 1 },
     });
   });
 });

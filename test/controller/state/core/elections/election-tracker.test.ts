@@ -110,9 +110,9 @@ describe('partition election', () => {
     world.nowMs += 2000;
     world.passGrace();
     expect(world.events.at(-1)).toMatchObject({
-      kind: 'round-waiting',
+      kind: 'election-waiting',
       reason: 'too many semi-sync members are missing',
-      evidence: { waitingFor: '1,2' },
+      details: { waitingFor: '1,2' },
     });
     world.restart(2, 2, { cleanStop: true });
     world.report('orders', 2, 1, 99);
@@ -179,7 +179,7 @@ describe('partition election', () => {
       kind: 'leader-elected',
       subject: 'orders/0',
       reason: 'leader-lost',
-      evidence: { answers: '2: epoch 1 end 20, 3: epoch 1 end 30', elapsedMs: 7, leader: 3 },
+      details: { reports: '2: epoch 1 end 20, 3: epoch 1 end 30', elapsedMs: 7, leader: 3 },
     });
   });
 
@@ -243,7 +243,7 @@ describe('partition election when no more replicas report their logs', () => {
   it('emits a waiting event after a second, and again only when the awaited replicas change', () => {
     const world = leaderless();
     const waitingEvents = () =>
-      world.events.filter(({ kind }) => kind === 'round-waiting').map(({ evidence }) => evidence);
+      world.events.filter(({ kind }) => kind === 'election-waiting').map(({ details }) => details);
     leaderAfter(world, 500);
     expect(waitingEvents()).toEqual([]);
     for (let seconds = 0; seconds < 3; seconds++) leaderAfter(world, 1000);
@@ -256,7 +256,7 @@ describe('partition election when no more replicas report their logs', () => {
     const world = leaderless();
     for (const id of [1, 2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
     leaderAfter(world, 2000);
-    expect(world.events.findLast(({ kind }) => kind === 'round-waiting')?.reason).toContain(
+    expect(world.events.findLast(({ kind }) => kind === 'election-waiting')?.reason).toContain(
       'an unclean election is required',
     );
   });
@@ -347,8 +347,8 @@ describe('partition election after a quorum recovery', () => {
     world.nowMs += 2_000;
     world.passGrace();
     expect(world.events.at(-1)).toMatchObject({
-      kind: 'round-waiting',
-      evidence: { waitingFor: '1,3' },
+      kind: 'election-waiting',
+      details: { waitingFor: '1,3' },
     });
     world.nowMs += 26_000;
     world.passGrace();
@@ -364,7 +364,7 @@ describe('partition election after a quorum recovery', () => {
     for (const id of [2, 3]) world.report('orders', id, 1, 10 * id);
     expect(leaderAfter(world, 4_999)).toBeUndefined();
     leaderAfter(world, 1);
-    expect(world.events.at(-1)).toMatchObject({ kind: 'leader-elected', evidence: { leader: 3 } });
+    expect(world.events.at(-1)).toMatchObject({ kind: 'leader-elected', details: { leader: 3 } });
   });
 
   it("keeps in the ELR only the replicas whose log matches the new leader's", () => {
@@ -383,7 +383,7 @@ describe('partition election after a quorum recovery', () => {
       decideElectLeader(world.image, world.maintenance.elections, dryRun),
     );
     expect(candidates).toMatchObject([
-      { nodeId: 2, why: 'its ISR membership is unknown after a quorum recovery' },
+      { nodeId: 2, reason: 'its ISR membership is unknown after a quorum recovery' },
     ]);
   });
 

@@ -138,9 +138,9 @@ describe('evaluateElection: a longest log with a lower start offset than the ISR
       3,
     ],
     ['wins if it does not report its start offset', { reports: [member, report(3, 1, 9)] }, 3],
-  ])('%s', (_, facts, leader) => {
+  ])('%s', (_, details, leader) => {
     const verdict = evaluateElection(
-      election({ isr: nodes(2), reports: [member, longest], ...facts }),
+      election({ isr: nodes(2), reports: [member, longest], ...details }),
       0,
     );
     expect(verdict).toMatchObject({ kind: 'elected', leader });

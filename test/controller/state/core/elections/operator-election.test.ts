@@ -32,8 +32,8 @@ describe('ElectLeader', () => {
       ),
     );
     expect(preview.candidates).toMatchObject([
-      { nodeId: 2, storedEnd: 30, recordsLostAtLeast: 0, suspect: true },
-      { nodeId: 3, storedEnd: 10, recordsLostAtLeast: 20, suspect: true },
+      { nodeId: 2, storedEnd: 30, minRecordsLost: 0, suspect: true },
+      { nodeId: 3, storedEnd: 10, minRecordsLost: 20, suspect: true },
     ]);
     expect(world.image).toBe(before);
     const careful = decideElectLeader(world.image, world.maintenance.elections, elect({}));
@@ -45,7 +45,7 @@ describe('ElectLeader', () => {
     const chosen = elect({ unclean: true, leader: nodeId(3) });
     world.commit(decideElectLeader(world.image, world.maintenance.elections, chosen));
     expect(world.partition('orders')).toMatchObject({ leader: 3, isr: [3], uncleanEpoch: 2 });
-    expect(world.events.at(-1)).toMatchObject({ evidence: { recordsLostAtLeast: 20 } });
+    expect(world.events.at(-1)).toMatchObject({ details: { minRecordsLost: 20 } });
   });
 
   it('explains why an unclean election is unnecessary or impossible', () => {
@@ -94,8 +94,11 @@ describe('ElectLeader', () => {
     expect(rejection(request(9)).code).toBe('INVALID_REQUEST');
     world.commit(request(2));
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 2, leaderEpoch: 1 });
-    world.propose(world.proposal('orders', [1, 2], { handedOverTo: nodeId(2) }));
-    expect(world.partition('orders')).toMatchObject({ leader: undefined, roundPurpose: 'planned' });
+    world.propose(world.proposal('orders', [1, 2], { transferredTo: nodeId(2) }));
+    expect(world.partition('orders')).toMatchObject({
+      leader: undefined,
+      electionCause: 'planned',
+    });
     for (const id of [1, 3, 2]) world.report('orders', id, 1, 10);
     expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [1, 2] });
   });
@@ -126,10 +129,10 @@ describe('ElectLeader', () => {
     for (const id of [2, 3, 4, 5])
       world.reportWith('orders', id, { verified: 1, end: 10, suspect: id === 4 });
     expect(world.commit(decide(world, { dryRun: true })).candidates).toMatchObject([
-      { nodeId: 2, suspect: false, why: 'has all records acknowledged at acks=all' },
-      { nodeId: 3, suspect: false, why: 'has all records acknowledged at acks=all' },
-      { nodeId: 4, suspect: true, why: 'its storage may have lost data' },
-      { nodeId: 5, suspect: false, why: 'is not in the ISR or ELR' },
+      { nodeId: 2, suspect: false, reason: 'has all records acknowledged at acks=all' },
+      { nodeId: 3, suspect: false, reason: 'has all records acknowledged at acks=all' },
+      { nodeId: 4, suspect: true, reason: 'its storage may have lost data' },
+      { nodeId: 5, suspect: false, reason: 'is not in the ISR or ELR' },
     ]);
   });
 
@@ -147,12 +150,14 @@ describe('ElectLeader', () => {
     ['is fenced', { diskFailing: true }],
   ])(
     'rejects a transfer to a broker that %s, and reports that in a dry run',
-    (hindrance, heartbeat) => {
+    (blockedReason, heartbeat) => {
       const world = fourBrokers();
       world.createTopic('led-by-2', { assignment: [[2, 3].map(nodeId)] });
       world.heartbeat(2, heartbeat);
       const leader = nodeId(2);
-      expect(world.commit(decide(world, { leader, dryRun: true })).hindrance).toBe(hindrance);
+      expect(world.commit(decide(world, { leader, dryRun: true })).blockedReason).toBe(
+        blockedReason,
+      );
       expect(rejection(decide(world, { leader })).code).toBe('INELIGIBLE_REPLICA');
     },
   );
@@ -174,7 +179,7 @@ describe('ElectLeader', () => {
     world.nowMs += defaultMaintenanceOptions.transferTimeoutMs;
     world.settle();
     world.commit(decide(world, { leader: nodeId(2) }));
-    world.propose(world.proposal('orders', [], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('orders', [], { transferredTo: nodeId(2) }));
     world.electAll(2);
     world.createTopic('next', { assignment: [[4, 2, 3].map(nodeId)] });
     world.heartbeat(4, { diskFailing: true });

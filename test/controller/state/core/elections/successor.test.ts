@@ -37,7 +37,7 @@ function inTransferElection(trigger: Trigger, reporting = [1, 3]): DecisionWorld
 
 function confirmTransfer(world: DecisionWorld, reporting: readonly number[], successor = 2): void {
   const isr = [...world.partition('orders').isr];
-  world.propose(world.proposal('orders', isr, { handedOverTo: nodeId(successor) }));
+  world.propose(world.proposal('orders', isr, { transferredTo: nodeId(successor) }));
   expect(world.partition('orders')).toMatchObject({ leader: undefined, successor });
   for (const id of reporting) world.report('orders', id, 1, 10);
 }
@@ -189,7 +189,7 @@ describe('a leadership transfer target that is slow to report its log in the ele
     world.report('orders', 2, 1, 9);
     expect(world.events.at(-1)).toMatchObject({
       reason: 'leadership was to be transferred to broker 2, which did not have the best log',
-      evidence: { leader: 1 },
+      details: { leader: 1 },
     });
   });
 });
@@ -203,7 +203,7 @@ describe('a leadership transfer target that always misses the election', () => {
     world.createTopic('orders', { assignment: [[1, 2].map(nodeId)] });
     trigger(world);
     const isAttempt = ({ kind, reason }: (typeof world.events)[number]): boolean =>
-      kind === 'hand-over-asked' ||
+      kind === 'leadership-transfer-started' ||
       reason === 'transferring leadership off a replica that is being removed';
     return [1, 2, 3].map((minute) => {
       while (world.nowMs < minute * 60_000) {

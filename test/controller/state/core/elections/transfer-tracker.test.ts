@@ -37,7 +37,7 @@ describe('backoff after a failed leadership transfer off a draining broker', () 
     world.events.length = 0;
     for (const endMs = world.nowMs + ms; world.nowMs < endMs; world.settle()) world.nowMs += 200;
     return world.events.filter(
-      ({ kind, subject }) => kind === 'hand-over-asked' && subject === 'orders/0',
+      ({ kind, subject }) => kind === 'leadership-transfer-started' && subject === 'orders/0',
     ).length;
   }
 
@@ -93,7 +93,7 @@ describe('leadership transfer tracking when the controller misses intermediate m
   function thirdIsBest(): DecisionWorld {
     const world = fourBrokers([['min.insync.replicas', '1']]);
     world.commit(decideReassignment(world.image, { ...orders, replicas: [nodeId(2)] }));
-    world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(2) }));
     expect(leaderAfter(world, transferTimeoutMs)).toBeUndefined();
     world.report('orders', 3, 1, 10);
     world.report('orders', 1, 0, 10);

@@ -27,12 +27,12 @@ describe('leadership transfer', () => {
     ['remove', 'broker 2 is being removed'],
   ] as const)(
     'fails with a non-retriable error when the target broker is marked for %s',
-    (intent, why) => {
+    (intent, reason) => {
       const world = fourBrokers();
       world.commit(decideIntent(world.image, nodeId(2), intent));
       const { code, message } = rejection(decideElection(world, 'orders', 2));
       expect(errorTable[code].retriable).toBe(false);
-      expect(message).toContain(why);
+      expect(message).toContain(reason);
     },
   );
 
@@ -49,7 +49,7 @@ describe('leadership transfer', () => {
     world.nowMs += 5000;
     world.settle();
     const kinds = world.events.map(({ kind }) => kind);
-    expect(kinds.filter((kind) => kind === 'hand-over-cancelled').length).toBe(1);
+    expect(kinds.filter((kind) => kind === 'leadership-transfer-cancelled').length).toBe(1);
     expect([world.partition('orders').successor, world.partition('other').successor]).toEqual([
       3, 4,
     ]);
@@ -120,10 +120,10 @@ describe('leadership transfer', () => {
     const world = new DecisionWorld([1, 2], { maxTransfers: 2 });
     const assignment = Array.from({ length: 5 }, () => [1, 2].map(nodeId));
     const states = () => [...world.topic('orders').partitions.values()];
-    const propose = (handedOverTo?: number): void => {
+    const propose = (transferredTo?: number): void => {
       for (const { partition, leaderEpoch, partitionEpoch, successor } of states()) {
-        if (successor !== handedOverTo) continue;
-        const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
+        if (successor !== transferredTo) continue;
+        const change = { partition, leaderEpoch, partitionEpoch, transferredTo: successor };
         world.propose(world.proposal('orders', [2, 1], change));
       }
     };
@@ -192,7 +192,7 @@ describe('leadership transfer', () => {
         for (const { partition, leaderEpoch, partitionEpoch, leader, successor } of states()) {
           if (successor === undefined || partition === stuck || (isIsolated && leader === 2))
             continue;
-          const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
+          const change = { partition, leaderEpoch, partitionEpoch, transferredTo: successor };
           world.propose(world.proposal('orders', [], change), leader);
         }
         world.electAll(1);
@@ -228,8 +228,8 @@ describe('leadership transfer', () => {
       const before = world.events.length;
       balance(true);
       expect(world.events.slice(before).map(({ kind }) => kind)).toEqual([
-        'hand-over-asked',
-        'hand-over-cancelled',
+        'leadership-transfer-started',
+        'leadership-transfer-cancelled',
       ]);
       for (let times = 0; times < 3; times++) balance();
       expect(leaders()).toEqual([1, 1, 1, 1, 1].with(stuck, 2));
@@ -241,7 +241,7 @@ describe('leadership transfer', () => {
     world.createTopic('lost', { assignment: [[1, 2].map(nodeId)] });
     world.createTopic('orders', { assignment: [[3, 4].map(nodeId)] });
     elect(world, 'lost', 2);
-    world.propose(world.proposal('lost', [1, 2], { handedOverTo: nodeId(2) }));
+    world.propose(world.proposal('lost', [1, 2], { transferredTo: nodeId(2) }));
     for (const id of [1, 2]) world.heartbeat(id, { diskFailing: true });
     world.commit(decideIntent(world.image, nodeId(3), 'drain'));
     world.nowMs += defaultMaintenanceOptions.transferTimeoutMs;
@@ -277,7 +277,7 @@ describe('leadership transfer', () => {
     world.propose(world.proposal('leaderless', [3, 4], { resigns: true }));
     world.nowMs += defaultMaintenanceOptions.rebalanceIntervalMs;
     world.settle();
-    expect(world.events.map(({ kind }) => kind)).not.toContain('hand-over-asked');
+    expect(world.events.map(({ kind }) => kind)).not.toContain('leadership-transfer-started');
   });
 
   it('retries a failed successor even while another of its partitions is leaderless', () => {
@@ -288,7 +288,7 @@ describe('leadership transfer', () => {
     for (const id of [1, 3]) world.heartbeat(id, { diskFailing: true });
     world.propose(world.proposal('lost', [2], { resigns: true }));
     elect(world, 'orders', 4);
-    world.propose(world.proposal('orders', [2, 4], { handedOverTo: nodeId(4) }));
+    world.propose(world.proposal('orders', [2, 4], { transferredTo: nodeId(4) }));
     for (const id of [2, 4]) world.report('orders', id, 1, 10);
     elect(world, 'orders', 2);
     world.nowMs += defaultMaintenanceOptions.transferTimeoutMs;
@@ -324,7 +324,7 @@ describe('draining a broker when stuck leadership transfers fill the concurrency
       world.settle();
       for (const { partition, leaderEpoch, partitionEpoch, leader, successor } of statesOf(world)) {
         if (successor !== to || partition < from) continue;
-        const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
+        const change = { partition, leaderEpoch, partitionEpoch, transferredTo: successor };
         world.propose(world.proposal('orders', [], change), leader);
       }
       world.electAll(to);

@@ -162,7 +162,7 @@ describe('changing a topic', () => {
     world.createTopic('t', { partitions: 3 });
     for (const total of [0, 2, 3, 100_001, 10_004]) {
       const error = rejection(decideAddPartitions(world.image, { name: 't', total }, 0));
-      expect(error).toMatchObject({ code: 'INVALID_PARTITIONS', facts: { from: 4, to: 10_003 } });
+      expect(error).toMatchObject({ code: 'INVALID_PARTITIONS', details: { from: 4, to: 10_003 } });
     }
     world.commit(decideAddPartitions(world.image, { name: 't', total: 9 }, 0));
     expect([...world.topic('t').partitions.keys()]).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
@@ -205,7 +205,7 @@ describe('changing a topic', () => {
     expect(world.topic('t').settings).toMatchObject({ flush: 'os', retentionMs: 1000 });
     expect(alter([['flush', 'os']])).toMatchObject({ records: [] });
     const again = Array.from({ length: 10_000 }, () => 'flush');
-    expect(alter([], again)).toMatchObject({ events: [{ evidence: { reset: 'flush' } }] });
+    expect(alter([], again)).toMatchObject({ events: [{ details: { reset: 'flush' } }] });
     world.commit(alter([], ['flush']));
     expect(world.topic('t').settings.flush).toBe('ack');
     expect([...world.topic('t').config.keys()]).toEqual(['retention.ms']);

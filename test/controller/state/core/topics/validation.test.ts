@@ -72,7 +72,7 @@ describe('cluster size limits', () => {
     const topic = { topicId: theTopic, name, isInternal: false, config, partitions: [] };
     const request = {
       requestId: '€'.repeat(limits.maxClientIdBytes),
-      answer: Buffer.alloc(limits.maxRememberedResponseBytes),
+      response: Buffer.alloc(limits.maxRememberedResponseBytes),
       revision: revision(2 ** 40),
     };
     const bytes =
