@@ -95,6 +95,7 @@ interface AppendPlan {
   readonly complete: CompleteWrite;
   /** The index of the first write that has been neither appended nor rejected. */
   nextIndex: number;
+  /** The bytes of the payload that logs have kept so far. */
   appendedBytes: number;
   /** The worker's result for the write at `nextIndex`. */
   inspection: Inspection | undefined;
@@ -110,9 +111,18 @@ type CompleteWrite = (index: number, result: WriteResult) => void;
 
 /** What a write has to wait for: the worker's inspection, a busy log, or its request's next turn. */
 type Obstacle =
-  | 'turn'
-  | InspectionJob
-  | { readonly busyReplica: Partition; readonly header: BatchHeader };
+  | { readonly kind: 'inspection'; readonly job: InspectionJob }
+  | { readonly kind: 'busy-log'; readonly replica: Partition; readonly header: BatchHeader }
+  | { readonly kind: 'turn' };
+
+/** What became of one write. After `appended`, the gate or the replica reports its result. */
+type AppendResult =
+  | { readonly kind: 'appended' }
+  | { readonly kind: 'rejected'; readonly failure: Failure }
+  | { readonly kind: 'waiting'; readonly obstacle: Obstacle };
+
+/** The usual result, shared so that it costs no allocation. */
+const appended: AppendResult = { kind: 'appended' };
 
 const maxTimeoutMs = 120_000;
 /** A write takes up to 30 µs, so a request with more continues in a later tick. */
@@ -282,15 +292,15 @@ export class ProduceApi {
 
   async #waitFor(obstacle: Obstacle, plan: AppendPlan, giveUpMs: number): Promise<void> {
     const { inspector, clock } = this.#options;
-    if (obstacle === 'turn') await this.#validationQueue.nextTurn();
-    else if ('busyReplica' in obstacle) {
-      const isFree = await waitUntil(() => !isBusy(obstacle.busyReplica, obstacle.header), {
+    if (obstacle.kind === 'turn') await this.#validationQueue.nextTurn();
+    else if (obstacle.kind === 'busy-log') {
+      const isFree = await waitUntil(() => !isBusy(obstacle.replica, obstacle.header), {
         clock,
         deadlineMs: Math.min(plan.deadlineMs, giveUpMs),
         pollMs: (elapsedMs) => 1 + elapsedMs / 8,
       });
       plan.isOverloaded = !isFree;
-    } else plan.inspection = await inspector.inspectInWorker(obstacle);
+    } else plan.inspection = await inspector.inspectInWorker(obstacle.job);
   }
 
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
@@ -304,18 +314,17 @@ export class ProduceApi {
       write !== undefined;
       write = partitions[++plan.nextIndex]
     ) {
-      if (plan.nextIndex === turnEnd && !plan.isOverloaded) return 'turn';
+      if (plan.nextIndex === turnEnd && !plan.isOverloaded) return { kind: 'turn' };
       let { topicId } = write;
       let failure: Failure | undefined;
       try {
         const found = this.#options.admission.findPartition(plan.writer, 'write', write);
         if (found.kind === 'failed') failure = found.failure;
         else {
-          const appended = this.#append(plan, found, write, plan.nextIndex);
+          const result = this.#append(plan, found, write, plan.nextIndex);
           topicId = found.topic.topicId;
-          if (typeof appended === 'number') plan.appendedBytes += appended;
-          else if ('code' in appended) failure = appended;
-          else return appended;
+          if (result.kind === 'waiting') return result.obstacle;
+          if (result.kind === 'rejected') failure = result.failure;
         }
       } catch (caught) {
         failure = errorToFailure(caught);
@@ -351,34 +360,31 @@ export class ProduceApi {
     };
   }
 
-  /**
-   * Validates one write and submits it. Returns the payload bytes that the log has kept so far, or
-   * what the write must wait for first.
-   */
+  /** Validates one write and submits it, unless it must wait for something first. */
   #append(
     plan: AppendPlan,
     hosted: HostedPartition,
     write: PartitionWrite,
     index: number,
-  ): number | Failure | Exclude<Obstacle, 'turn'> {
+  ): AppendResult {
     const { admission, partitions, inspector, clock } = this.#options;
     const { topic, replica } = hosted;
     const { data, expectedOffset } = write;
     if (write.guard !== undefined) authorizeLock(admission, plan.writer, 'write', write.guard.name);
     const failure =
       internalTopicFailure(topic.name) ?? checkLeaderEpoch(partitions, write, replica);
-    if (failure !== undefined) return failure;
+    if (failure !== undefined) return rejected(failure);
     const batch = toBatch(data, plan.shouldCopy, clock);
     const mayResume = plan.resumesProducers && this.#resumingProducers.observe(replica, batch);
     const sent = validateHeader(batch, hosted);
     if (sent.kind === 'error')
-      return createFailure(sent.code, { message: sent.reason, outcome: 'not-written' });
+      return rejected(createFailure(sent.code, { message: sent.reason, outcome: 'not-written' }));
     if (plan.isOverloaded) return rejectBatch(replica, sent, overloaded);
     if (plan.waitsForBusyLog && isBusy(replica, sent))
-      return { busyReplica: replica, header: sent };
+      return { kind: 'waiting', obstacle: { kind: 'busy-log', replica, header: sent } };
     const job = { bytes: batch, header: mayResume ? { ...sent, mayResume } : sent };
     const inspection = plan.inspection ?? inspector.tryInline(job);
-    if (inspection === undefined) return job;
+    if (inspection === undefined) return { kind: 'waiting', obstacle: { kind: 'inspection', job } };
     const header = acceptRecords(job, inspection, hosted, clock.wall());
     if (header.kind === 'error') return rejectBatch(replica, sent, header);
 
@@ -398,7 +404,9 @@ export class ProduceApi {
       index,
       complete,
     });
-    return replica.logEndOffset > endBefore && Buffer.isBuffer(data) ? batch.length : 0;
+    if (replica.logEndOffset > endBefore && Buffer.isBuffer(data))
+      plan.appendedBytes += batch.length;
+    return appended;
   }
 
   /** Passes a batch that has left the gate to its replica, or reports why it was rejected. */
@@ -490,10 +498,12 @@ function rejectBatch(
   replica: Partition,
   header: BatchHeader,
   { code, reason }: Omit<UnreadableBatch, 'kind'>,
-): Failure {
+): AppendResult {
   const isDuplicate = isAlreadyWritten(replica.log.checkSequence(header));
-  return createFailure(code, {
-    message: reason,
-    outcome: isDuplicate ? 'maybe-written' : 'not-written',
-  });
+  const outcome = isDuplicate ? 'maybe-written' : 'not-written';
+  return rejected(createFailure(code, { message: reason, outcome }));
+}
+
+function rejected(failure: Failure): AppendResult {
+  return { kind: 'rejected', failure };
 }
