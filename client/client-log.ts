@@ -65,6 +65,12 @@ export class ClientLog {
     this.warn(code, message, fields);
   }
 
+  /** Warns that a request has been failing for a long time, with the error of an attempt. */
+  warnStalledRequest(method: string, err: HighwaterError | undefined): void {
+    const message = `The ${method} request is still being retried: ${describeCause(err)}`;
+    this.warnPeriodically('HIGHWATER_REQUEST_STALLED', message, { method, err });
+  }
+
   #write(level: keyof ClientLogger, message: string, fields: LogFields): void {
     if (this.#logger === undefined || this.#logger === false) return;
     try {

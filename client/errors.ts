@@ -1,6 +1,6 @@
-/** Classifies failures, and combines those of individual attempts into the error a caller sees. */
+/** Classifies and describes the errors of requests and of handlers. */
 import { inspect } from 'node:util';
-import { asMaybeWritten, HighwaterError } from '../proto/model/errors.ts';
+import { asNotWritten, HighwaterError } from '../proto/model/errors.ts';
 
 /**
  * Thrown by a handler to skip its remaining retries. The record goes straight to the dead-letter
@@ -18,13 +18,9 @@ export function isRetriable(error: unknown): boolean {
   return !('retriable' in error) || error.retriable !== false;
 }
 
-/**
- * The error that ends a series of attempts. If an earlier attempt may have been applied, the
- * outcome is `maybe-written` whatever the last error says.
- */
-export function finalError(mayHaveBeenApplied: boolean, caught: unknown): HighwaterError {
-  const error = HighwaterError.from(caught);
-  return !mayHaveBeenApplied || error.mayHaveBeenApplied ? error : asMaybeWritten(error);
+/** Rethrows the error of a lookup that precedes a request, and so cannot have applied that request. */
+export function throwLookupError(caught: unknown): never {
+  throw asNotWritten(HighwaterError.from(caught));
 }
 
 /** True for authentication and authorization errors, which are raised before a request runs. */
@@ -34,12 +30,10 @@ export function isDenial({ code }: HighwaterError): boolean {
 
 /** Prefers the later error, unless only the earlier one came from a broker. */
 export function moreInformativeError(
-  previous: HighwaterError | undefined,
+  previous: HighwaterError,
   error: HighwaterError,
 ): HighwaterError {
-  return previous !== undefined && isNoResponse(error) && !isNoResponse(previous)
-    ? previous
-    : error;
+  return isNoResponse(error) && !isNoResponse(previous) ? previous : error;
 }
 
 function isNoResponse({ code }: HighwaterError): boolean {

@@ -17,19 +17,19 @@ import {
   openRequests,
 } from '../../proto/link/requests.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
-import { asMaybeWritten, HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { retry } from '../../proto/runtime/retry.ts';
 import type { RpcCodec } from '../../proto/runtime/rpc.ts';
-import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import {
   brokerShuttingDown,
   coordinatorPartition,
   type MetadataSource,
+  waitToRetry,
 } from './metadata-source.ts';
 
 /**
@@ -68,7 +68,7 @@ export interface BrokerCallsOptions extends BrokerStreamsOptions {
 
 type EncodedHandler = (request: Buffer, caller: BrokerCaller) => Promise<readonly Uint8Array[]>;
 
-const backoffPolicy = { minMs: 10, maxMs: 500 };
+const backoff = { minMs: 10, maxMs: 500 };
 
 export class BrokerCalls {
   readonly #options: BrokerCallsOptions;
@@ -144,28 +144,16 @@ export class BrokerCalls {
   ): Promise<Response> {
     const { clock, random, metadata } = this.#options;
     const deadlineMs = clock.now() + timeoutMs;
-    const backoff = new Backoff(backoffPolicy, random);
     const parts = method.request.encode(request);
-    let mayHaveBeenApplied = false;
-    for (;;) {
-      const node = leader();
-      const hasMoved = (): boolean => metadata.isClosed || leader() !== node;
-      try {
-        const attempt = this.#send(node, method.number, parts, deadlineMs);
-        return method.response.decode(await this.#awaitResponse(attempt, hasMoved, deadlineMs));
-      } catch (caught) {
-        if (!(caught instanceof HighwaterError)) throw caught;
-        mayHaveBeenApplied ||= caught.mayHaveBeenApplied;
-        if (caught.retriable)
-          await waitUntil(hasMoved, {
-            clock,
-            deadlineMs: Math.min(deadlineMs, clock.now() + backoff.nextDelayMs()),
-            subscribe: (wake) => metadata.watch(wake),
-          });
-        if (!caught.retriable || metadata.isClosed || signal?.aborted || clock.now() >= deadlineMs)
-          throw mayHaveBeenApplied ? asMaybeWritten(caught) : caught;
-      }
-    }
+    let node: NodeId | undefined;
+    const hasMoved = (): boolean => metadata.isClosed || leader() !== node;
+    const attempt = async (): Promise<Response> => {
+      node = leader();
+      const sent = this.#send(node, method.number, parts, deadlineMs);
+      return method.response.decode(await this.#awaitResponse(sent, hasMoved, deadlineMs));
+    };
+    const wait = (delayMs: number) => waitToRetry(this.#options, hasMoved, delayMs, signal);
+    return retry(attempt, { clock, random, deadlineMs, backoff, wait });
   }
 
   async #send(

@@ -10,8 +10,8 @@ import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type {
   AdminChange,
   AdminChangeKind,
@@ -25,7 +25,7 @@ import type {
 } from './controller-gateway.ts';
 import { type ControllerLinks, isTransient } from './controller-links.ts';
 import { EventJournalReader, type EventJournalSource } from './event-journal-reader.ts';
-import type { MetadataSource } from './metadata-source.ts';
+import { type MetadataSource, waitToRetry } from './metadata-source.ts';
 
 export interface ControllerClientOptions {
   readonly nodeId: NodeId;
@@ -38,7 +38,9 @@ export interface ControllerClientOptions {
 
 const attemptTimeoutMs = 5_000;
 const eventPageTimeoutMs = 2_000;
-const retryDelayMs = 50;
+const backoff = { minMs: 50, maxMs: 50 };
+/** The error of an attempt that was not sent. It is shared, because thousands may wait for an election. */
+const noController = new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no controller is active');
 
 /** Forwarded changes are encoded as the messages of the public admin service. */
 const changeMethods: {
@@ -151,38 +153,43 @@ export class ControllerClient implements ControllerGateway {
   ): Promise<Response> {
     const { clock, links, metadata } = this.#options;
     const deadlineMs = responseDeadline(wait, clock);
-    let lastError: HighwaterError | undefined;
-    // Only a controller's decision settles this. The failure of a later attempt does not.
-    let mayBeApplied = false;
-    while (clock.now() < deadlineMs && !metadata.isClosed) {
-      wait.signal?.throwIfAborted();
-      const active = metadata.activeController;
-      if (active !== undefined) {
-        try {
-          return await links.call(
-            active,
-            method,
-            request,
-            Math.min(attemptTimeoutMs, deadlineMs - clock.now()),
-          );
-        } catch (caught) {
-          lastError = HighwaterError.from(caught);
-          mayBeApplied ||= lastError.mayHaveBeenApplied;
-          const isUnresolved = mayBeApplied && lastError.code === 'OVERLOADED';
-          if (!isUnresolved && !isTransient(lastError)) throw lastError;
-        }
-      }
-      // Back off, but retry immediately if another controller takes over.
-      await waitUntil(() => metadata.isClosed || (metadata.activeController ?? active) !== active, {
+    let active: NodeId | undefined;
+    const attempt = (): Promise<Response> => {
+      active = metadata.activeController;
+      if (active === undefined || metadata.isClosed || clock.now() >= deadlineMs)
+        throw noController;
+      return links.call(active, method, request, timeoutUntil(clock, deadlineMs, attemptTimeoutMs));
+    };
+    const hasMoved = () => (metadata.activeController ?? active) !== active;
+    wait.signal?.throwIfAborted();
+    try {
+      return await retry(attempt, {
         clock,
-        deadlineMs: clock.now() + retryDelayMs,
-        subscribe: (wake) => metadata.watch(wake),
+        deadlineMs,
+        backoff,
+        isRetriable: isUndecided,
+        isConclusive: () => true,
+        wait: (delayMs) => waitToRetry(this.#options, hasMoved, delayMs, wait.signal),
       });
+    } catch (caught) {
+      const cause = HighwaterError.from(caught);
+      if (!isUndecided(cause)) throw cause;
+      wait.signal?.throwIfAborted();
+      throw new HighwaterError(
+        cause.mayHaveBeenApplied ? 'OUTCOME_UNKNOWN' : 'CONTROLLER_NOT_AVAILABLE',
+        metadata.isClosed
+          ? 'this broker is shutting down'
+          : 'no active controller responded in time',
+        { cause },
+      );
     }
-    throw new HighwaterError(
-      mayBeApplied ? 'OUTCOME_UNKNOWN' : 'CONTROLLER_NOT_AVAILABLE',
-      metadata.isClosed ? 'this broker is shutting down' : 'no active controller responded in time',
-      { cause: lastError },
-    );
   }
+}
+
+/**
+ * Whether a request still needs a controller's decision. Overload ends a request only if no attempt
+ * may have been applied, because it says nothing about the earlier ones.
+ */
+function isUndecided(error: HighwaterError): boolean {
+  return isTransient(error) || (error.code === 'OVERLOADED' && error.mayHaveBeenApplied);
 }

@@ -80,3 +80,21 @@ export function requireLoaded(image: MetadataImage): void {
   if (image.clusterId === undefined)
     throw new HighwaterError('LEADER_NOT_AVAILABLE', 'this broker is still starting; retry later');
 }
+
+/**
+ * Waits between the attempts of a call to another node, but only until the metadata names a new
+ * target. Resolves to false if this broker is shutting down or the signal has aborted.
+ */
+export async function waitToRetry(
+  { clock, metadata }: { clock: Clock; metadata: Pick<MetadataSource, 'isClosed' | 'watch'> },
+  hasMoved: () => boolean,
+  delayMs: number,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  await waitUntil(() => metadata.isClosed || hasMoved(), {
+    clock,
+    deadlineMs: clock.now() + delayMs,
+    subscribe: (wake) => metadata.watch(wake),
+  });
+  return !metadata.isClosed && signal?.aborted !== true;
+}

@@ -4,15 +4,18 @@
  * applies it once and replays the original response to a retry (rule 6.13).
  */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
+import {
+  asMaybeWritten,
+  HighwaterError,
+  isUnknownTopicOrPartition,
+} from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
-import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
-import { type ClientLog, describeCause, stallMs } from '../client-log.ts';
+import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
+import type { CallOptions, UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { type ClientLog, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
-import { finalError, isDenial, moreInformativeError } from '../errors.ts';
+import { isDenial, moreInformativeError } from '../errors.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { validateOptions } from '../validation.ts';
 
@@ -72,57 +75,41 @@ export class AdminCalls {
     const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
     const startedMs = clock.now();
     const deadlineMs = startedMs + timeoutMs;
-    let candidate = this.#metadata.address;
+    const { signal } = limits;
+    const isTargeted = resolveTarget !== undefined;
+    let address: string | undefined;
     let lastError: HighwaterError | undefined;
-    try {
-      for (let failures = 1; ; failures++) {
-        throwIfAborted(limits.signal);
-        this.#channels.checkOpen();
-        const remainingMs = deadlineMs - clock.now();
-        if (remainingMs <= 0) throw lastError ?? noBrokerError(this.#metadata.lastError);
-        if (clock.now() - startedMs >= stallMs) this.#warnStalled(method.path, lastError);
-        // A slow call may be legitimate. Probe the metadata stream to see if the broker is alive.
-        const probeTimer = clock.after(probeAfterMs, () => this.#metadata.requestUpdate());
-        let address: string | undefined;
-        try {
-          address = resolveTarget === undefined ? candidate : resolveTarget();
-          if (address !== undefined)
-            return await this.#channels.call(address, method, request, {
-              timeoutMs: Math.min(remainingMs, attemptTimeoutMs),
-              ...(limits.signal === undefined ? {} : { signal: limits.signal }),
-            });
-        } catch (caught) {
-          const error = HighwaterError.from(caught);
-          // The target may not know the topic yet. `resolveTarget` throws if it was really deleted.
-          const isBrokerBehind =
-            resolveTarget !== undefined &&
-            address !== undefined &&
-            isUnknownTopicOrPartition(error);
-          if (!error.retriable && !isBrokerBehind) throw error;
-          lastError = combineErrors(lastError, error);
-          this.#metadata.requestUpdate();
-        } finally {
-          probeTimer.cancel();
-        }
-        const waitMs = Math.min(
-          backoffDelayMs(random, failures, backoff),
-          deadlineMs - clock.now(),
-        );
-        await sleep(clock, Math.max(0, waitMs), limits.signal);
-        candidate =
-          candidate === undefined ? this.#metadata.address : this.#metadata.nextAddress(candidate);
-      }
-    } catch (caught) {
-      // A rejection normally covers all attempts, because they share a request ID. An earlier
-      // attempt may still have been applied after a cancellation, after an auth failure (tokens are
-      // per node and checked before the ID), or for a targeted call (which has no ID).
-      const error = HighwaterError.from(caught);
-      const isInconclusive =
-        ['CANCELLED', 'CLOSED'].includes(error.code) ||
-        isDenial(error) ||
-        resolveTarget !== undefined;
-      throw isInconclusive ? finalError(lastError?.mayHaveBeenApplied === true, caught) : caught;
-    }
+    const attempt = (): Promise<Response> => {
+      const previous = address;
+      address = undefined;
+      throwIfAborted(signal);
+      this.#channels.checkOpen();
+      if (clock.now() - startedMs >= stallMs) this.#log.warnStalledRequest(method.path, lastError);
+      address = isTargeted ? resolveTarget() : this.#brokerAfter(previous);
+      if (address === undefined || timeoutMs <= 0) throw noBrokerError(this.#metadata.lastError);
+      return this.#send(address, method, request, {
+        timeoutMs: timeoutUntil(clock, deadlineMs, attemptTimeoutMs),
+        ...(signal && { signal }),
+      });
+    };
+    return retry(attempt, {
+      clock,
+      random,
+      deadlineMs,
+      signal,
+      backoff,
+      // A target may not know the topic yet. `resolveTarget` throws if it was really deleted.
+      isRetriable: (error) =>
+        error.retriable ||
+        (isTargeted && address !== undefined && isUnknownTopicOrPartition(error)),
+      // A targeted call has no request ID.
+      isConclusive: (error) => !isTargeted && coversEarlierAttempts(error),
+      preferError: moreInformativeError,
+      onRetry: (error) => {
+        lastError = moreInformativeError(lastError ?? error, error);
+        this.#metadata.requestUpdate();
+      },
+    });
   }
 
   /** Applies a change, then waits briefly for it to appear in this client's metadata. */
@@ -135,7 +122,7 @@ export class AdminCalls {
     try {
       await this.awaitRevision(response.revision, metadataWaitMs, limits.signal);
     } catch (caught) {
-      throw finalError(true, caught);
+      throw asMaybeWritten(HighwaterError.from(caught));
     }
     return response;
   }
@@ -160,27 +147,47 @@ export class AdminCalls {
     await this.#metadata.waitFor((view) => view.revision >= revision, deadlineMs, signal);
   }
 
-  #warnStalled(method: string, err = this.#metadata.lastError): void {
-    const message = `The ${method} request is still being retried: ${describeCause(err)}`;
-    this.#log.warnPeriodically('HIGHWATER_REQUEST_STALLED', message, { method, err });
+  #brokerAfter(previous: string | undefined): string | undefined {
+    return previous === undefined ? this.#metadata.address : this.#metadata.nextAddress(previous);
+  }
+
+  /** Makes one attempt. A slow one may be legitimate, so it probes whether the metadata's broker is alive. */
+  async #send<Request, Response>(
+    address: string,
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    options: CallOptions,
+  ): Promise<Response> {
+    const probeTimer = this.#machine.clock.after(probeAfterMs, () =>
+      this.#metadata.requestUpdate(),
+    );
+    try {
+      return await this.#channels.call(address, method, request, options);
+    } catch (caught) {
+      const error = HighwaterError.from(caught);
+      // Also after the last attempt, or calls with short timeouts would never leave a frozen broker.
+      if (error.retriable) this.#metadata.requestUpdate();
+      throw error;
+    } finally {
+      probeTimer.cancel();
+    }
   }
 }
 
-/** The error for a call that timed out before any attempt, because no broker was connected. */
+/** The error for a call that was never sent, because no broker was connected in time. */
 function noBrokerError(cause: HighwaterError | undefined): HighwaterError {
   const detail = cause === undefined ? '' : `: ${cause.message}`;
   return new HighwaterError(
     'DEADLINE_EXCEEDED',
     `no broker responded to the admin request${detail}`,
-    { cause },
+    { cause, outcome: 'not-written' },
   );
 }
 
-/** Keeps the more informative error, marked `maybe-written` if either attempt may have applied. */
-function combineErrors(
-  previous: HighwaterError | undefined,
-  error: HighwaterError,
-): HighwaterError {
-  const mayHaveBeenApplied = previous?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
-  return finalError(mayHaveBeenApplied, moreInformativeError(previous, error));
+/**
+ * Whether a rejection holds for all attempts that share a request ID. A cancellation does not, nor
+ * does a denial, because tokens are per node and are checked before the ID.
+ */
+function coversEarlierAttempts(error: HighwaterError): boolean {
+  return error.code !== 'CANCELLED' && error.code !== 'CLOSED' && !isDenial(error);
 }

@@ -3,11 +3,11 @@
  * rediscovering it after failures. Requests and streams share one channel.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type BackoffPolicy, backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import type { BackoffPolicy } from '../../proto/runtime/backoff.ts';
+import { type FailedAttempts, retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
-import { finalError, moreInformativeError } from '../errors.ts';
+import { moreInformativeError, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 
 /** Asks any broker for the coordinator's address. */
@@ -81,55 +81,42 @@ export class CoordinatorClient {
    * Retries until a response or the deadline. A busy coordinator must decode each retry again, so
    * the backoff grows with the number of partitions in the request.
    */
-  protected async callWithRetries<Request, Response>(
+  protected callWithRetries<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     timeoutMs: number,
     partitions: number,
-  ): Promise<{ readonly response: Response; readonly mayHaveBeenApplied: boolean }> {
+  ): Promise<{ readonly response: Response; readonly failed: FailedAttempts }> {
     const { clock, random } = this.#context.runtime;
     const deadlineMs = clock.now() + timeoutMs;
-    const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
-    let mayHaveBeenApplied = false;
-    let last: HighwaterError | undefined;
-    try {
-      for (let failures = 1; ; failures++) {
-        this.#context.channels.checkOpen();
-        let channel: RpcChannel | undefined;
-        let policy = backoff;
-        try {
-          channel = await this.connect(leftMs());
-          const response = await channel.unary(method, request, {
-            timeoutMs: Math.min(attemptTimeoutMs, leftMs()),
-            headers: this.#context.channels.headers,
-            signal: this.#signal,
-          });
-          return { response, mayHaveBeenApplied };
-        } catch (caught) {
-          const error = HighwaterError.from(caught);
-          // A failed lookup sent nothing, so it cannot have applied the request.
-          if (channel !== undefined && error.mayHaveBeenApplied) mayHaveBeenApplied = true;
-          const isTransient = error.retriable || error.code === 'CLOSED';
-          if (!isTransient || this.#signal.aborted) throw error;
-          last = moreInformativeError(
-            last,
-            this.#context.channels.toCallerError('the coordinator', error),
-          );
-          if (clock.now() >= deadlineMs) throw last;
-          if (channel !== undefined) this.invalidate(channel, error);
-          if (busyCodes.has(error.code)) policy = busyBackoff(partitions);
-        }
-        await sleep(
-          clock,
-          Math.min(backoffDelayMs(random, failures, policy), leftMs()),
-          this.#signal,
-        );
-        // An attempt with no time left would only turn a definite rejection into `maybe-written`.
-        if (clock.now() >= deadlineMs) throw last;
+    const { channels } = this.#context;
+    const signal = this.#signal;
+    let channel: RpcChannel | undefined;
+    const attempt = async (failed: FailedAttempts) => {
+      channel = undefined;
+      try {
+        channels.checkOpen();
+        channel = await this.connect(timeoutUntil(clock, deadlineMs)).catch(throwLookupError);
+        const response = await channel.unary(method, request, {
+          timeoutMs: timeoutUntil(clock, deadlineMs, attemptTimeoutMs),
+          headers: channels.headers,
+          signal,
+        });
+        return { response, failed };
+      } catch (caught) {
+        const error = HighwaterError.from(caught);
+        throw signal.aborted ? error : channels.toCallerError('the coordinator', error);
       }
-    } catch (caught) {
-      throw finalError(mayHaveBeenApplied, caught);
-    }
+    };
+    return retry(attempt, {
+      clock,
+      random,
+      deadlineMs,
+      signal,
+      backoff: ({ code }) => (busyCodes.has(code) ? busyBackoff(partitions) : backoff),
+      preferError: moreInformativeError,
+      onRetry: (error) => channel && this.invalidate(channel, error),
+    });
   }
 
   async #find(timeoutMs: number): Promise<RpcChannel> {

@@ -8,7 +8,6 @@ import { failureToError } from '../../proto/model/failure.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CoordinatorClient } from '../connection/coordinator-client.ts';
-import { finalError } from '../errors.ts';
 
 /** Sends requests to the coordinator of one consumer group. */
 export class GroupCoordinatorClient extends CoordinatorClient {
@@ -28,14 +27,14 @@ export class GroupCoordinatorClient extends CoordinatorClient {
     request: CommitOffsetsRequest,
     timeoutMs: number,
   ): Promise<(HighwaterError | undefined)[]> {
-    const { response, mayHaveBeenApplied } = await this.callWithRetries(
+    const { response, failed } = await this.callWithRetries(
       groupService.commitOffsets,
       request,
       timeoutMs,
       request.offsets.length,
     );
     return response.results.map(
-      ({ failure }) => failure && finalError(mayHaveBeenApplied, failureToError(failure)),
+      ({ failure }) => failure && failed.withOutcome(failureToError(failure)),
     );
   }
 }

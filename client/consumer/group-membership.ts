@@ -19,8 +19,9 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { Backoff, backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
+import { type FailedAttempts, retry } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
@@ -173,21 +174,22 @@ export class GroupMembership {
 
   async #leaveAtSuccessor(hello: MemberMessage): Promise<void> {
     const { channels, runtime } = this.#context;
-    for (let attempt = 1; !this.#signal.aborted; attempt++) {
-      try {
-        const channel = await this.#coordinator.connect();
-        const error = await Promise.race([
-          leaveOnNewStream(channel, hello, channels.headers),
-          this.#leaveTimeout(attempt * leaveTimeoutMs),
-        ]);
-        if (error === undefined || !isTransient(error)) return;
-        this.#coordinator.invalidate(channel, error);
-      } catch (caught) {
-        if (!isTransient(HighwaterError.from(caught))) return;
-      }
-      const delayMs = backoffDelayMs(runtime.random, attempt, backoff);
-      await sleep(runtime.clock, delayMs, this.#signal).catch(() => undefined);
-    }
+    const { clock, random } = runtime;
+    const signal = this.#signal;
+    if (signal.aborted) return;
+    const attempt = async (failed: FailedAttempts): Promise<void> => {
+      const channel = await this.#coordinator.connect();
+      const error = await Promise.race([
+        leaveOnNewStream(channel, hello, channels.headers),
+        this.#leaveTimeout((failed.count + 1) * leaveTimeoutMs),
+      ]);
+      if (error === undefined || !isTransient(error)) return;
+      this.#coordinator.invalidate(channel, error);
+      throw error;
+    };
+    const policy = { clock, random, deadlineMs: Infinity, signal, backoff };
+    // A member that fails to leave is removed when its session expires.
+    await retry(attempt, { ...policy, isRetriable: isTransient }).catch(() => undefined);
   }
 
   /** Resolves to a retriable error after `ms`, or sooner if the consumer is closed. */

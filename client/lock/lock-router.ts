@@ -8,11 +8,11 @@ import { limits } from '../../proto/model/limits.ts';
 import { shardOfKey } from '../../proto/records/shard-of-key.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
+import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
-import { describeCause, stallMs } from '../client-log.ts';
-import { finalError } from '../errors.ts';
+import { stallMs } from '../client-log.ts';
+import { throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 import { raceAbort } from '../waiting.ts';
 
@@ -71,7 +71,7 @@ export class LockRouter {
    * Calls the coordinator of a lock name or shard number, retrying until the deadline. Also returns
    * when the successful attempt was sent, which is when a lease starts for the client.
    */
-  async call<Request, Response>(
+  call<Request, Response>(
     target: string | number,
     method: UnaryMethod<Request, Response>,
     request: Request,
@@ -82,36 +82,20 @@ export class LockRouter {
       metadata,
       log,
     } = this.#context;
-    const backoff = new Backoff(retryDelays, random);
     const startMs = clock.now();
-    let mayHaveBeenApplied = false;
-    for (;;) {
-      try {
-        throwIfAborted(signal);
-        if (this.shardCount === 0)
-          await (signal ? raceAbort(this.#lookUp(), signal) : this.#lookUp());
-        const sentAtMs = clock.now();
-        const timeoutMs = Math.max(1, Math.min(attemptMs, deadlineMs - sentAtMs));
-        return {
-          ...(await this.send(this.addressOf(target), method, request, { timeoutMs, signal })),
-          sentAtMs,
-        };
-      } catch (caught) {
-        const err = HighwaterError.from(caught);
-        mayHaveBeenApplied ||= err.mayHaveBeenApplied;
-        const delayMs = backoff.nextDelayMs();
-        if (!err.retriable || clock.now() + delayMs >= deadlineMs)
-          throw finalError(mayHaveBeenApplied, err);
-        if (clock.now() - startMs >= stallMs + attemptMs)
-          log.warnPeriodically(
-            'HIGHWATER_REQUEST_STALLED',
-            `The ${method.path} request is still being retried: ${describeCause(err)}`,
-            { method: method.path, err },
-          );
-        this.refresh();
-        await sleep(clock, delayMs, signal);
-      }
-    }
+    const attempt = async () => {
+      throwIfAborted(signal);
+      if (this.shardCount === 0)
+        await (signal ? raceAbort(this.#lookUp(), signal) : this.#lookUp()).catch(throwLookupError);
+      const sentAtMs = clock.now();
+      const options = { timeoutMs: timeoutUntil(clock, deadlineMs, attemptMs), signal };
+      return { ...(await this.send(this.addressOf(target), method, request, options)), sentAtMs };
+    };
+    const onRetry = (err: HighwaterError): void => {
+      if (clock.now() - startMs >= stallMs + attemptMs) log.warnStalledRequest(method.path, err);
+      this.refresh();
+    };
+    return retry(attempt, { clock, random, deadlineMs, signal, backoff: retryDelays, onRetry });
   }
 
   /** Makes one attempt. */

@@ -8,14 +8,13 @@ import {
   produceService,
 } from '../../proto/generated/highwater/v1/produce.ts';
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { asMaybeWritten, HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import { Backoff } from '../../proto/runtime/backoff.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
+import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { ClientContext } from '../client-context.ts';
-import { finalError, isDenial } from '../errors.ts';
+import { isDenial } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { SessionPosition } from '../session.ts';
@@ -105,39 +104,33 @@ async function pollUntilReached(
   const { clock, random } = context.runtime;
   const deadlineMs = clock.now() + (limits.timeoutMs ?? defaultTimeoutMs);
   let last: StoredLevel = { isReached: false, storedBy: [], isrSize: 0 };
-  const retryBackoff = new Backoff(backoff, random);
-  for (;;) {
-    let hasFailed = false;
-    throwIfAborted(limits.signal);
-    const leftMs = Math.max(1, deadlineMs - clock.now());
-    try {
-      const response = await queryLeader(context, position, wanted, {
-        waitMs: Math.min(leftMs, maxAttemptMs),
-        signal: limits.signal,
-      });
-      last = {
-        isReached: response.reached,
-        storedBy: response.storedBy,
-        isrSize: response.isrSize,
-      };
-      retryBackoff.reset();
-    } catch (caught) {
-      const error = HighwaterError.from(caught);
-      if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw error;
-      context.metadata.requestUpdate();
-      hasFailed = true;
-    }
-    if (last.isReached || clock.now() >= deadlineMs) return last;
-    if (!hasFailed) continue;
-    const waitMs = Math.min(retryBackoff.nextDelayMs(), deadlineMs - clock.now());
-    await sleep(clock, Math.max(0, waitMs), limits.signal);
+  const { signal } = limits;
+  const query = () => {
+    throwIfAborted(signal);
+    const waitMs = timeoutUntil(clock, deadlineMs, maxAttemptMs);
+    return queryLeader(context, position, wanted, { waitMs, signal });
+  };
+  const isRetriable = (error: HighwaterError) =>
+    error.retriable && error.code !== 'LEADERSHIP_LOST';
+  const onRetry = () => context.metadata.requestUpdate();
+  const policy = { clock, random, deadlineMs, signal, backoff, isRetriable, onRetry };
+  try {
+    do {
+      const { reached, storedBy, isrSize } = await retry(query, policy);
+      last = { isReached: reached, storedBy, isrSize };
+    } while (!last.isReached && clock.now() < deadlineMs);
+  } catch (caught) {
+    if (!isRetriable(HighwaterError.from(caught))) throw caught;
+    // Time ran out. The caller's next query must not go to the same unresponsive leader.
+    context.metadata.requestUpdate();
   }
+  return last;
 }
 
 /** A failed query does not undo the write. Reporting `not-written` would invite a duplicate. */
 function toWriteError(error: HighwaterError): HighwaterError {
   const { code, message, details } = error;
-  if (!isDenial(error)) return finalError(true, error);
+  if (!isDenial(error)) return asMaybeWritten(error);
   return new HighwaterError(code, `cannot check the durability of the records: ${message}`, {
     cause: error,
     outcome: 'maybe-written',

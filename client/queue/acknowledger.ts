@@ -13,8 +13,8 @@ import { type PartitionNumber, partitionNumber, type TopicId } from '../../proto
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { backoffCeilingMs } from '../../proto/runtime/backoff.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { FailedAttempts } from '../../proto/runtime/retry.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import { finalError } from '../errors.ts';
 import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import { ReadRecord } from '../reader/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';
@@ -38,8 +38,7 @@ interface Pending {
   readonly resolve: (lockMs: number) => void;
   readonly reject: (error: HighwaterError) => void;
   notBeforeMs: number;
-  failures: number;
-  mayHaveBeenApplied: boolean;
+  readonly failed: FailedAttempts;
 }
 
 /** One partition's share of a request. */
@@ -82,8 +81,7 @@ export class Acknowledger {
         resolve,
         reject,
         notBeforeMs: nowMs,
-        failures: 0,
-        mayHaveBeenApplied: false,
+        failed: new FailedAttempts(),
       });
       this.#flushSoon();
     });
@@ -182,32 +180,32 @@ export class Acknowledger {
   ): void {
     const error = failure && failureToError(failure);
     for (const entry of entries) {
-      const { mayHaveBeenApplied, verdict, received } = entry;
+      const { failed, verdict, received } = entry;
       const code = refused.find(
         ({ firstOffset, lastOffset }) => firstOffset <= entry.offset && entry.offset <= lastOffset,
       )?.code;
       const isFinished = code === 'RECORD_FINISHED';
       // After a lost response, finding the record finished is what success looks like.
-      const isRepeat = isFinished && mayHaveBeenApplied && finishesRecord(verdict);
+      const isRepeat = isFinished && failed.mayHaveBeenApplied && finishesRecord(verdict);
       if (error !== undefined) this.#retryOrFail(entry, error);
       else if (code === undefined || isRepeat) entry.resolve(lockMs);
       else {
         const refusal = isFinished
           ? finishedError(received)
           : notHeldError(received, 'its lock expired or its partition changed leader');
-        entry.reject(finalError(mayHaveBeenApplied, refusal));
+        entry.reject(failed.withOutcome(refusal));
       }
     }
   }
 
   #retryOrFail(entry: Pending, error: HighwaterError): void {
     const { runtime, signal } = this.#context;
-    entry.mayHaveBeenApplied ||= error.mayHaveBeenApplied;
-    entry.notBeforeMs = runtime.clock.now() + backoffCeilingMs(++entry.failures, retryDelays);
+    entry.failed.add(error);
+    entry.notBeforeMs = runtime.clock.now() + backoffCeilingMs(entry.failed.count, retryDelays);
     // A transaction must abort rather than commit an acknowledgement that may not be its own.
-    const isInDoubt = entry.verdict.transaction !== undefined && entry.mayHaveBeenApplied;
+    const isInDoubt = entry.verdict.transaction !== undefined && entry.failed.mayHaveBeenApplied;
     if (!error.retriable || isInDoubt || signal.aborted || entry.notBeforeMs >= entry.deadlineMs)
-      return entry.reject(finalError(entry.mayHaveBeenApplied, error));
+      return entry.reject(entry.failed.withOutcome(error));
     this.#unsent.push(entry);
     this.#retryTimer.arm(entry.notBeforeMs);
   }

@@ -443,9 +443,18 @@ export function isUnknownTopicOrPartition({ code }: { readonly code: string }): 
   return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
 
-/**
- * Copies an error with the outcome `maybe-written`, for when an earlier step may have been applied.
- */
-export function asMaybeWritten({ code, message, details, cause }: HighwaterError): HighwaterError {
-  return new HighwaterError(code, message, { details, cause, outcome: 'maybe-written' });
+/** Returns the error with the outcome `maybe-written`, for when an earlier step may have been applied. */
+export function asMaybeWritten(error: HighwaterError): HighwaterError {
+  return withOutcome(error, 'maybe-written');
+}
+
+/** Returns the error with the outcome `not-written`, for when the request itself was never sent. */
+export function asNotWritten(error: HighwaterError): HighwaterError {
+  return withOutcome(error, 'not-written');
+}
+
+function withOutcome(error: HighwaterError, outcome: ErrorOutcome): HighwaterError {
+  if (error.outcome === outcome) return error;
+  const { code, message, details, cause } = error;
+  return new HighwaterError(code, message, { details, cause, outcome });
 }

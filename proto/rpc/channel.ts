@@ -1,5 +1,5 @@
 /** The transport-independent part of a client: a channel, its unary calls and its streams. */
-import { type ErrorOutcome, HighwaterError } from '../model/errors.ts';
+import { asNotWritten, type ErrorOutcome, HighwaterError } from '../model/errors.ts';
 import { limits } from '../model/limits.ts';
 import { listenForAbort } from '../runtime/abort.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -247,12 +247,7 @@ function encodeRequest<Request, Response>(
 }
 
 function markNotWrittenIf(isUnsent: boolean, error: HighwaterError): HighwaterError {
-  if (!isUnsent || error.outcome === 'not-written') return error;
-  return new HighwaterError(error.code, error.message, {
-    details: error.details,
-    cause: error.cause,
-    outcome: 'not-written',
-  });
+  return isUnsent ? asNotWritten(error) : error;
 }
 
 interface ClientStreamOptions {

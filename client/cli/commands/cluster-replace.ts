@@ -4,7 +4,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { sleep } from '../../../proto/runtime/sleep.ts';
+import { retry } from '../../../proto/runtime/retry.ts';
 import type { ClusterInfo, VoterInfo } from '../../admin/cluster-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
@@ -84,17 +84,17 @@ async function waitToJoin(client: Client, context: CommandContext, member: Membe
   const clock = commandClock(context);
   const deadlineMs = clock.now() + (integerOption(context, 'wait-timeout', 0) ?? 0);
   let reported = '';
-  for (;;) {
-    try {
-      return await join(client, context, member);
-    } catch (caught) {
-      const { code, message, retriable } = HighwaterError.from(caught);
-      if (!(retriable || code === 'INVALID_VOTERS') || clock.now() >= deadlineMs) throw caught;
+  await retry(() => join(client, context, member), {
+    clock,
+    deadlineMs,
+    signal: context.signal,
+    backoff: { minMs: pollIntervalMs, maxMs: pollIntervalMs },
+    isRetriable: ({ code, retriable }) => retriable || code === 'INVALID_VOTERS',
+    onRetry: ({ message }) => {
       if (message !== reported) context.output.note(`Waiting: ${message}`);
       reported = message;
-    }
-    await sleep(clock, pollIntervalMs, context.signal);
-  }
+    },
+  });
 }
 
 async function join(
