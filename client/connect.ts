@@ -54,9 +54,9 @@ const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
 };
 const tlsOptionNames: Readonly<Record<keyof ClientTls, true>> = {
   ca: true,
-  certificate: true,
+  cert: true,
   key: true,
-  serverName: true,
+  servername: true,
 };
 
 const warn: NonNullable<ClientRuntime['warn']> = (text, options) =>
@@ -75,7 +75,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const tls = tlsOption === undefined ? undefined : reloadingTls(tlsOption, log);
   const grpc = new GrpcConnector({ clock: nodeClock, ...(tls === undefined ? {} : { tls }) });
   // The connector also treats null as "no certificate".
-  const certificate = (): string | Buffer | undefined => tls?.().certificate ?? undefined;
+  const certificate = (): string | Buffer | undefined => tls?.().cert ?? undefined;
   const hasCertificate = certificate() !== undefined;
   const connector = hasCertificate ? diagnoseExpiredCertificate(grpc, certificate) : grpc;
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
@@ -173,12 +173,12 @@ function reloadingTls(tlsOption: ClientTls | (() => ClientTls), log: ClientLog):
 
 /** Rejects unknown names: Node's `ca` and `cert` would otherwise be ignored silently. */
 function validateTls(tls: ClientTls): ClientTls {
-  const { ca, certificate, key, serverName } = validateOptions(tls, 'tls');
+  const { ca, cert, key, servername } = validateOptions(tls, 'tls');
   rejectUnknownOptions(tls, tlsOptionNames, 'tls');
-  if ((certificate === undefined) !== (key === undefined))
-    throw invalidRequest('tls: certificate and key must be set together');
+  if ((cert === undefined) !== (key === undefined))
+    throw invalidRequest('tls: cert and key must be set together');
   // A promise has no own properties, so it would pass as `{}`: trust the system's authorities.
   if ('then' in tls) throw invalidRequest('tls: expected the TLS settings, not a promise');
   // Copy, because the user's function may mutate and return the same object each time.
-  return { ca, certificate, key, serverName };
+  return { ca, cert, key, servername };
 }

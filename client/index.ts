@@ -30,7 +30,7 @@ export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { AclAdmin, AclQuery, AclSpec, QuotaAdmin, UserAdmin } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
-export type { BlockedReplica, HeldLeadership } from './admin/blockers.ts';
+export type { BlockedLeadership, BlockedReplica } from './admin/blockers.ts';
 export type {
   AddVoterOptions,
   BrokerInfo,
@@ -42,7 +42,7 @@ export type {
   VoterInfo,
 } from './admin/cluster-admin.ts';
 export type { ClusterEvent, EventsOptions } from './admin/cluster-events.ts';
-export type { BrokerShare, PlannedMove, SpreadPlan } from './admin/core/spread-plan.ts';
+export type { BrokerBalance, PlannedMove, SpreadPlan } from './admin/core/spread-plan.ts';
 export type {
   GroupAdmin,
   GroupInfo,
@@ -54,9 +54,9 @@ export type {
 } from './admin/group-admin.ts';
 export type { ClusterHealth, VoterHealth } from './admin/health.ts';
 export type {
+  DecommissionProgress,
   DrainProgress,
   LaggingReplica,
-  LeavingProgress,
   ReassignmentInfo,
   RemovalProgress,
 } from './admin/reassignments.ts';
@@ -111,9 +111,9 @@ export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
 export type {
   BarrierResult,
-  StoredLevel,
-  StoredLimits,
-  WantedLevel,
+  DurabilityOptions,
+  DurabilityStatus,
+  DurabilityTarget,
 } from './producer/durability.ts';
 export type { Producer } from './producer/producer.ts';
 export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/producer-options.ts';

@@ -223,7 +223,7 @@ async function transferLeadership({ client, progress }: TrialContext, node: numb
     await waitForLeader(client, place, 3);
     const before = await partitionInfo(client, place);
     if (before.leader === node) return;
-    await client.admin.elect(place, { leader: node });
+    await client.admin.electLeader(place, { leader: node });
     const after = await until(
       () => partitionInfo(client, place),
       ({ leader, leaderEpoch }) => leader !== undefined && leaderEpoch > before.leaderEpoch,

@@ -28,7 +28,7 @@ export interface ArchivedObject {
   readonly maxTimestamp?: number;
   /** Whether a listing of the bucket showed the object. */
   readonly isPresent: boolean;
-  /** Returns its batches, with empty ones for markers and aborted records. Throws DAMAGED_LOG. */
+  /** Returns its batches, with empty ones for markers and aborted records. Throws CORRUPT_LOG. */
   read(): Promise<readonly Buffer[]>;
 }
 
@@ -39,7 +39,7 @@ export const emptyArchive: ArchivedLog = {
   objects: [],
 };
 
-/** Returns undefined if there is no manifest, and throws DAMAGED_LOG if it is unreadable. */
+/** Returns undefined if there is no manifest, and throws CORRUPT_LOG if it is unreadable. */
 export async function openTieredLog(
   store: ObjectStore,
   partition: TopicIdPartition,
@@ -63,7 +63,7 @@ export async function openTieredLog(
   };
 }
 
-/** Returns undefined if no copy was completed, and throws DAMAGED_LOG if its index is unreadable. */
+/** Returns undefined if no copy was completed, and throws CORRUPT_LOG if its index is unreadable. */
 export async function openCompactedLog(
   backup: ClusterBackup,
   partition: TopicIdPartition,
@@ -88,7 +88,7 @@ export async function openCompactedLog(
 /** Returns a rejection handler that reports corruption. An outage says nothing about the data, so it is rethrown. */
 export function onDamage(report: (message: string) => unknown): (error: unknown) => undefined {
   return (error) => {
-    if (!(error instanceof HighwaterError) || error.code !== 'DAMAGED_LOG') throw error;
+    if (!(error instanceof HighwaterError) || error.code !== 'CORRUPT_LOG') throw error;
     report(error.message);
     return undefined;
   };

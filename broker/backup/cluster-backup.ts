@@ -82,7 +82,7 @@ export class StoredCopy<Copy extends { readonly fence: number }> {
     this.#codec = codec;
   }
 
-  /** Returns undefined if there is no copy, and throws DAMAGED_LOG if it is corrupt. */
+  /** Returns undefined if there is no copy, and throws CORRUPT_LOG if it is corrupt. */
   async read(): Promise<Copy | undefined> {
     const stored = await this.#store.get(this.#key);
     if (stored === undefined) return undefined;
@@ -139,7 +139,7 @@ export class StoredLog {
     };
   }
 
-  /** Throws DAMAGED_LOG if the part is missing or corrupt. */
+  /** Throws CORRUPT_LOG if the part is missing or corrupt. */
   async readPart({ name, checksum }: LogPart): Promise<Buffer> {
     const stored = await this.#store.get(this.folder + name);
     const batches = stored && asBuffer(stored.bytes);
@@ -174,5 +174,5 @@ export function decodeCopy<Copy>(codec: Codec<Copy>, bytes: Buffer): Copy | unde
 }
 
 function damaged({ url }: ObjectStore, key: string, state: string): HighwaterError {
-  return new HighwaterError('DAMAGED_LOG', `${url}/${key} is ${state}`);
+  return new HighwaterError('CORRUPT_LOG', `${url}/${key} is ${state}`);
 }

@@ -239,7 +239,7 @@ export class Restore {
   #checkLossAccepted(loss: string): void {
     if (!this.#options.acceptsLoss)
       throw new HighwaterError(
-        'DAMAGED_LOG',
+        'CORRUPT_LOG',
         `cannot restore ${loss}; repair the bucket, or run again with --accept-loss to restore the rest`,
       );
   }

@@ -333,7 +333,7 @@ function printMissing({ output }: CommandContext, missing: string): void {
   output.result(`Missing: ${missing}`, { missing });
 }
 
-function logColumns(log: ArchivedLog): Row {
+function logColumns(log: ArchivedLog) {
   const { startOffset, endOffset, uploadedAtMs } = log;
   const uploaded = uploadedAtMs === undefined ? undefined : new Date(uploadedAtMs).toISOString();
   return { start: startOffset, end: endOffset, bytes: sizeOf([log]), uploaded };

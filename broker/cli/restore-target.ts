@@ -109,7 +109,7 @@ export class ClientRestoreTarget implements RestoreTarget {
     const coordinator = new GroupCoordinatorClient(context, group, this.#limits.signal);
     const request = {
       group,
-      member: '',
+      memberId: '',
       generation: 0,
       offsets,
       requestId: context.calls.requestId(),

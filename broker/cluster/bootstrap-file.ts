@@ -72,7 +72,7 @@ export async function hadRaftState({
 
 export function raftStateLostError(path: string): HighwaterError {
   return new HighwaterError(
-    'DAMAGED_LOG',
+    'CORRUPT_LOG',
     `${path}/meta has lost this controller's Raft state and the metadata of its logs. Restore it, ` +
       'or move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
   );

@@ -168,7 +168,7 @@ export interface EventPage {
 
 interface ClusterEvent {
   readonly sequence: number;
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;

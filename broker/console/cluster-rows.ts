@@ -27,7 +27,7 @@ import type { NodeTelemetry } from './telemetry.ts';
 
 /** The cluster at one moment, as the serving node knows it. */
 export interface ClusterSample extends ClusterStatus {
-  readonly wallMs: number;
+  readonly timestampMs: number;
   /** Monotonic. */
   readonly nowMs: number;
   telemetry(node: NodeId): NodeTelemetry | undefined;
@@ -160,10 +160,10 @@ export class ClusterRows {
 }
 
 function commonFields(sample: ClusterSample) {
-  const { wallMs, image, isStale, controller, term } = sample;
+  const { timestampMs, image, isStale, controller, term } = sample;
   return {
     kind: 'state' as const,
-    wallMs,
+    timestampMs,
     revision: image.revision,
     isStale,
     controller: controller ?? null,

@@ -34,11 +34,11 @@ export class EventFollower {
    * Adds an event when this node loses or regains the quorum. The journal cannot record the loss,
    * because only an active controller writes to it.
    */
-  observeQuorum(node: NodeId, { isStale, image, term }: ClusterStatus, wallMs: number): void {
+  observeQuorum(node: NodeId, { isStale, image, term }: ClusterStatus, timestampMs: number): void {
     const lostAtMs = this.#quorumLostAtMs;
     this.#hasBeenInTouch ||= !isStale;
     if (!this.#hasBeenInTouch || isStale === (lostAtMs !== undefined)) return;
-    this.#quorumLostAtMs = isStale ? wallMs : undefined;
+    this.#quorumLostAtMs = isStale ? timestampMs : undefined;
     const [kind, reason] =
       lostAtMs === undefined
         ? [
@@ -47,11 +47,13 @@ export class EventFollower {
           ]
         : [
             'quorum-restored',
-            `contact with the controllers resumed after ${((wallMs - lostAtMs) / 1_000).toFixed(1)} s`,
+            `contact with the controllers resumed after ${((timestampMs - lostAtMs) / 1_000).toFixed(1)} s`,
           ];
     // Sorts after the journal's events of the same revision.
     const position = { revision: image.revision, sequence: Number.MAX_SAFE_INTEGER };
-    this.#add([{ ...position, term, wallMs, kind, subject: `node ${node}`, reason, details: {} }]);
+    this.#add([
+      { ...position, term, timestampMs, kind, subject: `node ${node}`, reason, details: {} },
+    ]);
   }
 
   /** Reads the next page, unless a read is already in flight. */
@@ -72,11 +74,11 @@ export class EventFollower {
     if (page === undefined) return;
     const { events, term } = page;
     this.#add(
-      events.map(({ sequence, revision, wallMs, kind, subject, reason, details }) => ({
+      events.map(({ sequence, revision, timestampMs, kind, subject, reason, details }) => ({
         sequence,
         term,
         revision,
-        wallMs,
+        timestampMs,
         kind,
         subject,
         reason,

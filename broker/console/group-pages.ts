@@ -122,16 +122,16 @@ export function toGroupView({
     type,
     protocolType,
     state,
-    members: members.map(({ member, clientId, clientHost, held }) => ({
-      member,
+    members: members.map(({ memberId, clientId, clientHost, owned }) => ({
+      memberId,
       clientId,
       clientHost,
-      held,
+      owned,
     })),
     partitions: partitions.map((row) => ({
       topic: row.topic,
       partition: row.partition,
-      member: row.member,
+      memberId: row.memberId,
       committed: bigintToJson(row.committed),
       highWatermark: bigintToJson(row.highWatermark),
       lagRecords: bigintToJson(row.lagRecords),

@@ -171,7 +171,7 @@ export class LiveFeed {
     const { clock, telemetry, view } = this.#options;
     return {
       ...view(),
-      wallMs: clock.wall(),
+      timestampMs: clock.wall(),
       nowMs: clock.now(),
       telemetry: (node) => telemetry.latest(node),
     };

@@ -42,7 +42,7 @@ export const queries: Readonly<Record<string, Operation>> = {
   }),
   users: ({ admin }, _fields, limits) => admin.users.list(limits),
   quotas: ({ admin }, _fields, limits) => admin.quotas.list(limits),
-  reassignments: ({ admin }, _fields, limits) => admin.reassignments(limits),
+  reassignments: ({ admin }, _fields, limits) => admin.listReassignments(limits),
   group: async ({ groups }, fields, limits) =>
     toGroupView(await groups.describe(fields.required('group'), limits)),
   queues: listQueues,
@@ -115,9 +115,9 @@ export const actions: Readonly<Record<string, Operation>> = {
   'abort-transaction': ({ transactions }, fields, limits) =>
     transactions.abort(fields.required('id'), limits),
   'release-lock': releaseLock,
-  drain: ({ admin }, fields, limits) => admin.drain(fields.integer('node'), limits),
+  drain: ({ admin }, fields, limits) => admin.drainBroker(fields.integer('node'), limits),
   'undo-drain': ({ admin }, fields, limits) =>
-    admin.drain(fields.integer('node'), { ...limits, undo: true }),
+    admin.drainBroker(fields.integer('node'), { ...limits, undo: true }),
 };
 
 /** Without a `patternType`, a name that ends in `*` is a prefix. */

@@ -37,7 +37,7 @@ async function follow(
   while (!signal.aborted) {
     try {
       for await (const event of client.admin.events({ follow: true, signal })) {
-        const key = `${event.wallMs} ${event.kind} ${event.subject}`;
+        const key = `${event.timestampMs} ${event.kind} ${event.subject}`;
         if (seen.has(key)) continue;
         seen.add(key);
         // One failed node causes a dozen elections in internal topics, which would bury the story.

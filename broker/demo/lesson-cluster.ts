@@ -85,7 +85,7 @@ export class LessonCluster {
     let { leader } = await partitionInfo(this.client, this.target);
     if (leader === controller) {
       const [next] = this.othersThan(controller);
-      await this.client.admin.elect(this.target, next === undefined ? {} : { leader: next });
+      await this.client.admin.electLeader(this.target, next === undefined ? {} : { leader: next });
       ({ leader } = await until(
         () => partitionInfo(this.client, this.target),
         (info) => info.leader === next,

@@ -60,11 +60,11 @@ export class PartitionSampler {
   #record(node: number, info: PartitionInfo): void {
     const progress = info.progress.find((replica) => replica.node === node);
     if (progress === undefined || info.leader !== node) return;
-    const { logEnd, highWatermark } = progress;
+    const { logEndOffset, highWatermark } = progress;
     const sample = {
       atMs: this.#recording.elapsedMs,
       node,
-      logEnd: Number(logEnd),
+      logEnd: Number(logEndOffset),
       watermark: Number(highWatermark),
       isr: info.isr,
     };

@@ -67,7 +67,7 @@ export class Stage implements AsyncDisposable {
       this.story.event(label === undefined ? text : `${label}: ${text}`);
       const election = parseElection(event);
       // Events arrive with a delay, so the mark uses the controller's time.
-      const atMs = this.recording.elapsedMs - (Date.now() - event.wallMs);
+      const atMs = this.recording.elapsedMs - (Date.now() - event.timestampMs);
       if (election !== undefined)
         this.recording.mark('election', `node ${election.leader} elected`, atMs);
     });

@@ -211,8 +211,8 @@ function createNetwork(
 
 function linkCredentials(certificates: Certificates | undefined): LinkCredentials | undefined {
   if (certificates?.ca === undefined) return undefined;
-  const { certificate, key, ca } = certificates;
-  return { certificate, key, ca };
+  const { cert, key, ca } = certificates;
+  return { cert, key, ca };
 }
 
 /** Empty if unavailable, in which case every unclean shutdown is treated as a power loss. */

@@ -77,8 +77,8 @@ async function openMeta(keyValue: KeyValueOpener, path: string): Promise<KeyValu
     return await keyValue.open(`${path}/meta`, { durability: 'synced', tables });
   } catch (caught) {
     const error = HighwaterError.from(caught);
-    if (error.code !== 'DAMAGED_LOG') throw caught;
+    if (error.code !== 'CORRUPT_LOG') throw caught;
     const advice = `Back up ${path}, then follow the procedure for replacing a disk (docs/operations/replace-a-disk.md).`;
-    throw new HighwaterError('DAMAGED_LOG', `${error.message}. ${advice}`, { cause: caught });
+    throw new HighwaterError('CORRUPT_LOG', `${error.message}. ${advice}`, { cause: caught });
   }
 }

@@ -156,7 +156,7 @@ export class ConsumerLagMeter {
     const { clock } = node;
     const counted = positions.map(({ topicId, partition, committedOffset }) =>
       withRecordLag(
-        { topicId, topic: '', partition, member: '', committedOffset },
+        { topicId, topic: '', partition, memberId: '', committedOffset },
         node.replica(topicId, partition),
       ),
     );

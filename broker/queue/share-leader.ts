@@ -299,7 +299,7 @@ export class ShareLeader {
   /** Where the queue starts if it has no state. Also waits until a new leader can serve its whole log. */
   async #initialOffset(): Promise<Offset> {
     const { clock } = this.#options;
-    const { start } = this.#queue.settings;
+    const { from } = this.#queue.settings;
     const replica = this.#replica;
     await waitUntil(() => replica.isHighWatermarkCurrent || !replica.isLeader, {
       clock,
@@ -308,7 +308,7 @@ export class ShareLeader {
       subscribe: (wake) => replica.onceChanged(wake),
     });
     const wanted =
-      typeof start === 'string' ? start : Math.max(0, Math.floor(clock.wall() - start.agoMs));
+      typeof from === 'string' ? from : Math.max(0, Math.floor(clock.wall() - from.agoMs));
     return this.#log.findOffset(this.id, wanted);
   }
 

@@ -36,7 +36,7 @@ const taskFailures: Readonly<Record<ShareTask, string>> = {
 const workerErrors: readonly ErrorCode[] = [
   'UNKNOWN_QUEUE',
   'UNSUPPORTED_COMPRESSION',
-  'DAMAGED_LOG',
+  'CORRUPT_LOG',
   'INTERNAL',
 ];
 

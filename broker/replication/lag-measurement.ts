@@ -16,7 +16,7 @@ import type { ReplicaLog } from './replica-log.ts';
 
 export interface ReplicaProgress {
   readonly nodeId: NodeId;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
   readonly storedEnd: Offset;
   readonly highWatermark: Offset;
   /** 0 for a replica that has stored everything; otherwise undefined until it is measured. */
@@ -41,7 +41,7 @@ export function replicaProgress(
   const { role, log, watermark } = state;
   const own = {
     nodeId: state.self,
-    logEnd: log.end,
+    logEndOffset: log.end,
     storedEnd: log.stored,
     highWatermark: watermark,
     lagBytes: 0,
@@ -54,7 +54,7 @@ export function replicaProgress(
     const storedEnd = progress.storedEnd ?? progress.logEnd;
     return {
       nodeId,
-      logEnd: progress.logEnd,
+      logEndOffset: progress.logEnd,
       storedEnd,
       highWatermark: watermark,
       lagBytes: storedEnd < log.end ? undefined : 0,

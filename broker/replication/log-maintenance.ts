@@ -291,7 +291,7 @@ export class LogMaintenance {
     if (damage === undefined) return;
     // Request a scrub as a reader would. Otherwise every compaction would stop at the same place.
     driver.log.corruptFiles.record(
-      new HighwaterError('DAMAGED_LOG', damage.reason, { details: damage }),
+      new HighwaterError('CORRUPT_LOG', damage.reason, { details: damage }),
     );
   }
 

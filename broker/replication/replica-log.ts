@@ -62,7 +62,7 @@ export class ReplicaLog implements LogListener {
   }
 
   onFailure(failure: LogFailure): void {
-    if (failure.code === 'DAMAGED_LOG') this.corruptFiles.record(failure.cause);
+    if (failure.code === 'CORRUPT_LOG') this.corruptFiles.record(failure.cause);
     this.#listener?.onFailure(failure);
   }
 
@@ -335,7 +335,7 @@ export class ReplicaLog implements LogListener {
       if (end < to && !removesAll) {
         // The log is now shorter than the core believes, so fail the replica to have it reopened.
         const message = `truncation offset ${to} is inside a batch; the log now ends at ${end}`;
-        return this.#fail('DAMAGED_LOG', new HighwaterError('DAMAGED_LOG', message));
+        return this.#fail('CORRUPT_LOG', new HighwaterError('CORRUPT_LOG', message));
       }
       // Either the log started inside a batch, or a concurrent deletion passed `to`. Nothing is
       // left to keep. A log that was closed in the meantime is left as if the process had crashed
@@ -401,7 +401,7 @@ export class ReplicaLog implements LogListener {
       // is truncated again once the replica has been reopened.
       this.#truncation = undefined;
       if (isFull) this.#fail('DISK_FULL', caught);
-      else this.#fail('DAMAGED_LOG', this.corruptFiles.record(caught));
+      else this.#fail('CORRUPT_LOG', this.corruptFiles.record(caught));
       return;
     }
     this.#truncation = undefined;
@@ -468,7 +468,7 @@ class CorruptFiles {
     // A missing file may just have been truncated or deleted. The scrub will decide.
     const isMissing = caught instanceof FileSystemError && caught.isMissing;
     const path = isMissing ? caught.path : String(error.details['path']);
-    if ((isMissing || error.code === 'DAMAGED_LOG') && !this.#seen.has(path)) {
+    if ((isMissing || error.code === 'CORRUPT_LOG') && !this.#seen.has(path)) {
       this.#seen.add(path);
       this.#queue.push(path);
       this.#onNew();
@@ -478,13 +478,13 @@ class CorruptFiles {
 }
 
 function isCorruption(caught: unknown): boolean {
-  return normalizeError(caught).code === 'DAMAGED_LOG';
+  return normalizeError(caught).code === 'CORRUPT_LOG';
 }
 
-/** Maps unreadable-disk errors to DAMAGED_LOG, including those from merely opening a file. */
+/** Maps unreadable-disk errors to CORRUPT_LOG, including those from merely opening a file. */
 function normalizeError(caught: unknown): HighwaterError {
   if (!(caught instanceof FileSystemError) || !caught.isUnreadable)
     return HighwaterError.from(caught);
   const { message, path } = caught;
-  return new HighwaterError('DAMAGED_LOG', message, { cause: caught, details: { path } });
+  return new HighwaterError('CORRUPT_LOG', message, { cause: caught, details: { path } });
 }

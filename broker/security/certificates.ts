@@ -23,7 +23,7 @@ import { type CertificatePath, earliestExpiryMs, findCertificatePath } from './c
 import { type Reloadable, reloadable } from './reloadable.ts';
 
 export interface Certificates {
-  readonly certificate: Buffer;
+  readonly cert: Buffer;
   readonly key: Buffer;
   /** The CA bundle from `tls-ca`. Without it, nodes do not authenticate each other. */
   readonly ca: Buffer | undefined;
@@ -52,9 +52,9 @@ export function openCertificates(
   const certificates = reloadable({
     read: () => readCertificates({ ...config, tlsCert, tlsKey }, dependencies),
     equals: areEqual,
-    onReloaded({ certificate }) {
-      warnIfHostMismatch(certificate, config, logger);
-      const { subject, validTo } = new X509Certificate(certificate);
+    onReloaded({ cert }) {
+      warnIfHostMismatch(cert, config, logger);
+      const { subject, validTo } = new X509Certificate(cert);
       logger.info('certificates-reloaded', 'Reloaded the TLS certificates for new connections.', {
         subject,
         validTo,
@@ -68,7 +68,7 @@ export function openCertificates(
       );
     },
   });
-  warnIfHostMismatch(certificates.current.certificate, config, logger);
+  warnIfHostMismatch(certificates.current.cert, config, logger);
   return certificates;
 }
 
@@ -79,8 +79,8 @@ export function usesHttps(config: NodeConfig): boolean {
 
 /** TLS options for the client and HTTP listeners. */
 export function listenerTls(certificates: NodeCertificates, isMutual: boolean): ReloadableTls {
-  const toServerTls = ({ certificate, key, ca }: Certificates): ServerTls => ({
-    certificate,
+  const toServerTls = ({ cert, key, ca }: Certificates): ServerTls => ({
+    cert,
     key,
     ...(ca && isMutual ? { clientCa: ca } : {}),
   });
@@ -108,10 +108,10 @@ export function namedListenerTls(
 }
 
 /** TLS options for a node acting as a client of its cluster. Trusts a self-signed certificate. */
-export function internalClientTls({ certificate, key, ca }: Certificates): ClientTls {
-  const leaf = new X509Certificate(certificate);
-  const trusted = ca ?? (leaf.checkIssued(leaf) ? certificate : undefined);
-  return { certificate, key, ...(trusted === undefined ? {} : { ca: trusted }) };
+export function internalClientTls({ cert, key, ca }: Certificates): ClientTls {
+  const leaf = new X509Certificate(cert);
+  const trusted = ca ?? (leaf.checkIssued(leaf) ? cert : undefined);
+  return { cert, key, ...(trusted === undefined ? {} : { ca: trusted }) };
 }
 
 /** Finds partial TLS settings, which would leave traffic unencrypted while looking secure. */
@@ -135,17 +135,15 @@ function readCertificates(
   let keyMatches: boolean;
   try {
     files = {
-      certificate: readFile(config.tlsCert),
+      cert: readFile(config.tlsCert),
       key: readFile(config.tlsKey),
       ca: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
     };
     if (files.ca !== undefined) validateCaCertificate(files.ca);
     // With a malformed chain, grpc-js would silently drop every new connection.
-    checkChain(files.certificate);
-    keyMatches = new X509Certificate(files.certificate).checkPrivateKey(
-      createPrivateKey(files.key),
-    );
-    path = findCertificatePath(files.certificate, files.ca, nowMs);
+    checkChain(files.cert);
+    keyMatches = new X509Certificate(files.cert).checkPrivateKey(createPrivateKey(files.key));
+    path = findCertificatePath(files.cert, files.ca, nowMs);
   } catch (cause) {
     throw new HighwaterError(
       'INVALID_CONFIG',
@@ -154,14 +152,14 @@ function readCertificates(
     );
   }
   const problem = keyMatches
-    ? checkNodeCertificate(files.certificate, path, config, nowMs)
+    ? checkNodeCertificate(files.cert, path, config, nowMs)
     : 'tls-key does not match the certificate in tls-cert';
   if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
   return { ...files, expiresMs: earliestExpiryMs(path.certificates) };
 }
 
-function warnIfHostMismatch(certificate: Buffer, config: NodeConfig, logger: Logger): void {
-  const reason = checkClientHost(certificate, config);
+function warnIfHostMismatch(cert: Buffer, config: NodeConfig, logger: Logger): void {
+  const reason = checkClientHost(cert, config);
   if (reason === undefined) return;
   logger.warn(
     'certificate-host-mismatch',
@@ -172,7 +170,7 @@ function warnIfHostMismatch(certificate: Buffer, config: NodeConfig, logger: Log
 
 function areEqual(a: Certificates, b: Certificates): boolean {
   return (
-    a.certificate.equals(b.certificate) &&
+    a.cert.equals(b.cert) &&
     a.key.equals(b.key) &&
     (a.ca === b.ca || (b.ca !== undefined && a.ca?.equals(b.ca) === true))
   );

@@ -32,7 +32,7 @@ export async function writeCheckedFile(
   await fs.syncDirectory(location.directory);
 }
 
-/** Returns undefined if the file does not exist, and throws DAMAGED_LOG if it is corrupt. */
+/** Returns undefined if the file does not exist, and throws CORRUPT_LOG if it is corrupt. */
 export async function readCheckedFile(
   fs: FileSystem,
   path: string,
@@ -80,7 +80,7 @@ function checksumLine(body: string): string {
 }
 
 function checksumError(path: string): HighwaterError {
-  return new HighwaterError('DAMAGED_LOG', `${path} is damaged: its checksum does not match.`, {
+  return new HighwaterError('CORRUPT_LOG', `${path} is damaged: its checksum does not match.`, {
     details: { path },
   });
 }

@@ -214,7 +214,7 @@ export async function readIdentity(
     node < 1
   ) {
     throw new HighwaterError(
-      'DAMAGED_LOG',
+      'CORRUPT_LOG',
       `invalid identity file ${path}/identity: cluster ID, node ID or storage ID is missing or malformed`,
     );
   }

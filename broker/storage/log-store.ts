@@ -250,7 +250,7 @@ export class LogStore {
       const aborted = decodeAbortedTransaction(value);
       if (aborted === undefined)
         throw new HighwaterError(
-          'DAMAGED_LOG',
+          'CORRUPT_LOG',
           `the list of aborted transactions of log ${logName(key)} is corrupt; reassign the partition to rebuild this replica`,
         );
       yield aborted;

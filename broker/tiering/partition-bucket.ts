@@ -1,6 +1,6 @@
 /**
  * One partition's objects in the bucket. This is the only module that knows their keys, and it
- * verifies everything that it returns. A corrupt or missing object fails with DAMAGED_LOG.
+ * verifies everything that it returns. A corrupt or missing object fails with CORRUPT_LOG.
  */
 import { asBuffer } from '../../proto/codegen/runtime.ts';
 import type {
@@ -222,7 +222,7 @@ export class PartitionBucket {
 }
 
 function damagedObject(key: string, problem: string): HighwaterError {
-  return new HighwaterError('DAMAGED_LOG', `object ${key} in remote storage ${problem}`, {
+  return new HighwaterError('CORRUPT_LOG', `object ${key} in remote storage ${problem}`, {
     details: { object: key },
   });
 }

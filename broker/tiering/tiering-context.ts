@@ -137,7 +137,7 @@ export class TieringContext {
         : HighwaterError.from(caught);
     const topic = key && this.options.image().topics.get(key.topicId)?.name;
     const fields = { topic, partition: key?.partition, reason: error.code, error: error.message };
-    const level = error.code === 'DAMAGED_LOG' || error.code === 'INTERNAL' ? 'error' : 'warn';
+    const level = error.code === 'CORRUPT_LOG' || error.code === 'INTERNAL' ? 'error' : 'warn';
     this.logger[level](`remote-${operation}-failed`, failureMessages[operation], fields);
     this.counts.failures[operation]++;
     return error;

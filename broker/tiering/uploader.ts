@@ -185,7 +185,7 @@ export class Uploader {
     }
     if (continuesUploaded(replica.state.log, manifest)) return;
     throw new HighwaterError(
-      'DAMAGED_LOG',
+      'CORRUPT_LOG',
       `remote storage holds other records below offset ${manifest.endOffset} than the leader, although no election was unclean; check whether the data directories were rolled back`,
     );
   }
@@ -325,7 +325,7 @@ export class Uploader {
 
   /** A damaged old object must not stop new uploads. Rethrows any other error. */
   #tolerateDamage(error: unknown): undefined {
-    if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
+    if (HighwaterError.from(error).code !== 'CORRUPT_LOG') throw error;
     this.#context.report('read', error, this.#replica);
   }
 
@@ -355,7 +355,7 @@ export class Uploader {
 
 export function gapError({ endOffset }: Manifest, localStart: Offset): HighwaterError {
   return new HighwaterError(
-    'DAMAGED_LOG',
+    'CORRUPT_LOG',
     `offsets ${endOffset} to ${localStart - 1} are neither on this broker nor in its bucket; check remote-storage and put back the latest manifest, or delete the records before offset ${localStart}`,
   );
 }

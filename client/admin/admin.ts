@@ -22,11 +22,11 @@ import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-
 import type { SpreadPlan } from './core/spread-plan.ts';
 import { type ClusterHealth, checkHealth } from './health.ts';
 import {
+  type DecommissionProgress,
   type DrainProgress,
   fetchSpreadPlan,
-  getLeavingProgress,
+  getDecommissionProgress,
   type LaggingReplica,
-  type LeavingProgress,
   listLaggingReplicas,
   listReassignments,
   type ReassignmentInfo,
@@ -130,40 +130,43 @@ export interface Admin extends QueueAdmin {
   describeBroker(node: number, limits?: CallLimits): Promise<BrokerDetails>;
   /**
    * Starts transferring all leaderships away from a broker, which keeps its replicas. Follow the
-   * progress with {@link Admin.leaving}. Set `undo` to cancel a drain or a removal.
+   * progress with {@link Admin.decommissionProgress}. Set `undo` to cancel a drain or a removal.
    */
-  drain(node: number, options?: CallLimits & { readonly undo?: boolean }): Promise<DrainProgress>;
+  drainBroker(
+    node: number,
+    options?: CallLimits & { readonly undo?: boolean },
+  ): Promise<DrainProgress>;
   /**
    * Starts reassigning all replicas of a broker. The broker is unregistered once it has none left.
-   * Follow the progress with {@link Admin.leaving}.
+   * Follow the progress with {@link Admin.decommissionProgress}.
    *
    * @throws `UNKNOWN_BROKER` if the broker is not registered, as after a completed removal.
    */
-  remove(node: number, limits?: CallLimits): Promise<RemovalProgress>;
+  removeBroker(node: number, limits?: CallLimits): Promise<RemovalProgress>;
   /** Returns the progress of a drain or removal without starting or restarting one. */
-  leaving(node: number, limits?: CallLimits): Promise<LeavingProgress>;
+  decommissionProgress(node: number, limits?: CallLimits): Promise<DecommissionProgress>;
   /**
    * Requests a leadership transfer, or elects a leader for a leaderless partition. A transfer may
    * complete after this resolves. Use `dryRun` to preview the data loss of an unclean election.
    */
-  elect(target: TopicPartition, options?: ElectOptions): Promise<ElectionInfo>;
+  electLeader(target: TopicPartition, options?: ElectOptions): Promise<ElectionInfo>;
   /**
-   * Starts reassigning a partition. Follow the progress with {@link Admin.reassignments}.
+   * Starts reassigning a partition. Follow the progress with {@link Admin.listReassignments}.
    *
    * @param replicas - Target node IDs, preferred leader first. An empty list cancels the
    * reassignment in progress.
    */
-  reassign(
+  reassignPartition(
     target: TopicPartition,
     replicas: readonly number[],
     options?: ReassignOptions,
   ): Promise<void>;
   /** Lists the reassignments in progress, and what blocks them. */
-  reassignments(limits?: CallLimits): Promise<readonly ReassignmentInfo[]>;
+  listReassignments(limits?: CallLimits): Promise<readonly ReassignmentInfo[]>;
   /**
    * Plans the reassignments that would balance replicas and preferred leaders across the active
    * brokers, assuming that running reassignments complete. Changes nothing. To apply a move, call
-   * {@link Admin.reassign} with its `to`, and pass its `from` as `expectedReplicas`.
+   * {@link Admin.reassignPartition} with its `to`, and pass its `from` as `expectedReplicas`.
    */
   planSpread(limits?: CallLimits): Promise<SpreadPlan>;
   /** Lists the partitions whose replica on a broker is not in sync. */
@@ -214,12 +217,12 @@ export function createAdmin(context: ClientContext): Admin {
     describeCluster: (limits) => cluster.describe(limits),
     health: (limits) => checkHealth(context, limits),
     describeBroker: (node, limits) => fetchBrokerDetails(context, node, limits),
-    drain: (node, options) => cluster.drain(node, options),
-    remove: (node, limits) => cluster.remove(node, limits),
-    leaving: (node, limits) => getLeavingProgress(context, node, limits),
-    elect: (target, options) => cluster.elect(target, options),
-    reassign: (target, replicas, options) => cluster.reassign(target, replicas, options),
-    reassignments: (limits) => listReassignments(context, limits),
+    drainBroker: (node, options) => cluster.drain(node, options),
+    removeBroker: (node, limits) => cluster.remove(node, limits),
+    decommissionProgress: (node, limits) => getDecommissionProgress(context, node, limits),
+    electLeader: (target, options) => cluster.elect(target, options),
+    reassignPartition: (target, replicas, options) => cluster.reassign(target, replicas, options),
+    listReassignments: (limits) => listReassignments(context, limits),
     planSpread: (limits) => fetchSpreadPlan(context, limits),
     laggingReplicas: (node, limits) => listLaggingReplicas(context, node, limits),
     addVoter: (node, options) => cluster.addVoter(node, options),

@@ -31,7 +31,7 @@ export interface BlockedReplica {
 }
 
 /** A partition whose leadership cannot currently be transferred off a draining broker. */
-export interface HeldLeadership {
+export interface BlockedLeadership {
   /** Topic name. */
   readonly topic: string;
   /** Partition number. */
@@ -165,7 +165,7 @@ function removalBlockers(
 export function findBlockedLeaderships(
   { topicsById, brokers }: ClusterView,
   node: NodeId,
-): HeldLeadership[] {
+): BlockedLeadership[] {
   const mayLead = ({ adding, removing }: Partition, other: NodeId): boolean => {
     const broker = brokers.get(other);
     const isDropped = adding.length === 0 && removing.includes(other);

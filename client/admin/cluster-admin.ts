@@ -102,7 +102,7 @@ export interface AddVoterOptions extends CallLimits {
   readonly replace?: boolean;
 }
 
-/** Options for {@link Admin.elect}. */
+/** Options for {@link Admin.electLeader}. */
 export interface ElectOptions extends CallLimits {
   /**
    * The node to elect.
@@ -131,7 +131,7 @@ export interface ElectOptions extends CallLimits {
   readonly expectedCandidates?: readonly number[];
 }
 
-/** Options for {@link Admin.reassign}. */
+/** Options for {@link Admin.reassignPartition}. */
 export interface ReassignOptions extends CallLimits {
   /**
    * Rejects the request with `INVALID_REASSIGNMENT` unless the partition has exactly these replicas
@@ -167,7 +167,7 @@ export interface LossPreviewInfo {
   readonly reason: string;
 }
 
-/** The result of {@link Admin.elect}. */
+/** The result of {@link Admin.electLeader}. */
 export interface ElectionInfo {
   /** The replicas that responded. Empty if the partition already had a leader. */
   readonly candidates: readonly LossPreviewInfo[];
@@ -204,7 +204,7 @@ export class ClusterAdmin {
       },
       options,
     );
-    return { leadersLeft, withoutSuccessor: findBlockedLeaderships(this.#metadata.view, nodeId) };
+    return { leadersLeft, blockedLeaderships: findBlockedLeaderships(this.#metadata.view, nodeId) };
   }
 
   async remove(node: number, limits?: CallLimits): Promise<RemovalProgress> {
@@ -219,7 +219,11 @@ export class ClusterAdmin {
     const view = await fetchView(context, limits).catch(() => this.#metadata.view);
     return {
       replicasLeft,
-      kept: findBlockedReplicas(view, nodeId, await findFullDisks(this.#calls, view, limits)),
+      blockedReplicas: findBlockedReplicas(
+        view,
+        nodeId,
+        await findFullDisks(this.#calls, view, limits),
+      ),
     };
   }
 

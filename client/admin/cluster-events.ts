@@ -54,7 +54,7 @@ export interface ClusterEvent {
   /** Position in the journal. Each controller numbers its events independently. */
   readonly sequence: number;
   /** Time of the event in epoch milliseconds, by the clock of the node that recorded it. */
-  readonly wallMs: number;
+  readonly timestampMs: number;
   /** The event type, such as `leader-elected` or `isr-changed`. */
   readonly kind: string;
   /** The affected resource, such as `orders/3` or `broker 2`. */

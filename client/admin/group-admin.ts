@@ -60,7 +60,7 @@ export interface GroupInfo extends Omit<GroupSummaryInfo, 'members'> {
 /** A member of a consumer group. */
 export interface GroupMemberInfo {
   /** Member ID. */
-  readonly member: string;
+  readonly memberId: string;
   /** Static instance ID, or empty for a dynamic member. */
   readonly instanceId: string;
   /** The `clientId` that the member connected with, or empty. */
@@ -68,9 +68,9 @@ export interface GroupMemberInfo {
   /** The IP address that the member connects from. Empty while it is disconnected. */
   readonly clientHost: string;
   /** Partitions that the member currently owns, as `topic/partition`. */
-  readonly held: readonly string[];
+  readonly owned: readonly string[];
   /** Partitions that the member will own once the rebalance completes. */
-  readonly target: readonly string[];
+  readonly assigned: readonly string[];
 }
 
 /** A group's progress in one partition. */
@@ -80,7 +80,7 @@ export interface GroupPartitionInfo {
   /** Partition number. */
   readonly partition: number;
   /** ID of the owning member, or empty. */
-  readonly member: string;
+  readonly memberId: string;
   /** The committed offset, or undefined if there is none. */
   readonly committed: bigint | undefined;
   /** Undefined if neither the coordinator nor the leader could report it in time. */
@@ -329,24 +329,24 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
     state,
     generation: BigInt(generation),
     assignor,
-    members: members.map(({ member, instanceId, clientId, clientHost, owned, assigned }) => ({
-      member,
+    members: members.map(({ memberId, instanceId, clientId, clientHost, owned, assigned }) => ({
+      memberId,
       instanceId,
       clientId,
       clientHost,
-      held: partitionNames(owned),
-      target: partitionNames(assigned),
+      owned: partitionNames(owned),
+      assigned: partitionNames(assigned),
     })),
     partitions: lags.map(toPartitionInfo),
   });
 }
 
 function toPartitionInfo(lag: GroupLag): GroupPartitionInfo {
-  const { topic, topicId, partition, member, lagMs } = lag;
+  const { topic, topicId, partition, memberId, lagMs } = lag;
   return withJson({
     topic: topic === '' ? topicId : topic,
     partition,
-    member,
+    memberId,
     committed: toBigInt(lag.committedOffset),
     highWatermark: toBigInt(lag.highWatermark),
     lagRecords: toBigInt(lag.lagRecords),
@@ -472,7 +472,13 @@ async function resetGroup(
       metadata: formatCommitMetadata(initialPartitionCount),
     }));
     const errors = await coordinator.commit(
-      { group, member: '', generation: 0, offsets: commits, requestId: context.calls.requestId() },
+      {
+        group,
+        memberId: '',
+        generation: 0,
+        offsets: commits,
+        requestId: context.calls.requestId(),
+      },
       deadlineMs - clock.now(),
     );
     const error = errors.find((entry) => entry !== undefined);

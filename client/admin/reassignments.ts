@@ -13,38 +13,38 @@ import { validateNodeId } from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import {
   awaitedReplicas,
+  type BlockedLeadership,
   type BlockedReplica,
   describeBlocker,
   fencedBlockers,
   findBlockedLeaderships,
   findBlockedReplicas,
   fullDiskBlockers,
-  type HeldLeadership,
   isReassigning,
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
 
-/** The progress of {@link Admin.drain}. */
+/** The progress of {@link Admin.drainBroker}. */
 export interface DrainProgress {
   /** Partitions that the broker leads, plus leaderless ones for which it may be re-elected. */
   readonly leadersLeft: number;
   /** The remaining partitions that no other in-sync replica can currently take over. */
-  readonly withoutSuccessor: readonly HeldLeadership[];
+  readonly blockedLeaderships: readonly BlockedLeadership[];
 }
 
-/** The progress of {@link Admin.remove}. */
+/** The progress of {@link Admin.removeBroker}. */
 export interface RemovalProgress {
   /** Number of replicas still assigned to the broker. */
   readonly replicasLeft: number;
   /** The remaining replicas that cannot currently be reassigned. */
-  readonly kept: readonly BlockedReplica[];
+  readonly blockedReplicas: readonly BlockedReplica[];
 }
 
-/** The result of {@link Admin.leaving}. */
-export interface LeavingProgress extends DrainProgress, RemovalProgress {
+/** The result of {@link Admin.decommissionProgress}. */
+export interface DecommissionProgress extends DrainProgress, RemovalProgress {
   /** False if no drain or removal was requested, or if it was cancelled. */
-  readonly isLeaving: boolean;
+  readonly isRequested: boolean;
 }
 
 /** A reassignment in progress. */
@@ -60,7 +60,7 @@ export interface ReassignmentInfo extends TopicPartition {
    */
   readonly blockedReason?: string | undefined;
   /** Whether new replicas are still catching up. Only then can the reassignment be cancelled. */
-  readonly isGrowing: boolean;
+  readonly isAddingReplicas: boolean;
 }
 
 /** A replica that is not in its partition's ISR. */
@@ -87,7 +87,7 @@ export async function listReassignments(
       waitsFor: fencedBlockers(view, topic, partition),
       fullDiskNodes: fullDiskBlockers(topic, partition, fullNodes),
       blockedReason: describeBlocker(view, topic, partition, fullNodes),
-      isGrowing: partition.adding.length > 0,
+      isAddingReplicas: partition.adding.length > 0,
     })),
   );
 }
@@ -174,23 +174,27 @@ function sortedTopics({ topicsById }: ClusterView): TopicView[] {
 }
 
 /** Reports the leaderships and replicas left on a broker that is being drained or removed. */
-export async function getLeavingProgress(
+export async function getDecommissionProgress(
   context: Pick<ClientContext, 'calls' | 'metadata'>,
   node: number,
   limits?: CallLimits,
-): Promise<LeavingProgress> {
+): Promise<DecommissionProgress> {
   const nodeId = validateNodeId(node);
   const view = await fetchView(context, limits);
   const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
   const isFenced = view.brokers.get(nodeId)?.fenced !== false;
   return {
     // An unregistered broker has completed its removal.
-    isLeaving: view.brokers.get(nodeId)?.draining !== false,
+    isRequested: view.brokers.get(nodeId)?.draining !== false,
     leadersLeft: partitions.filter((partition) => mayRemainLeader(partition, nodeId, isFenced))
       .length,
-    withoutSuccessor: findBlockedLeaderships(view, nodeId),
+    blockedLeaderships: findBlockedLeaderships(view, nodeId),
     replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
-    kept: findBlockedReplicas(view, nodeId, await findFullDisks(context.calls, view, limits)),
+    blockedReplicas: findBlockedReplicas(
+      view,
+      nodeId,
+      await findFullDisks(context.calls, view, limits),
+    ),
   };
 }
 

@@ -27,7 +27,7 @@ export interface PartitionStats {
   /** Partition number. */
   readonly partition: number;
   /** The first offset that can be read. */
-  readonly logStart: bigint | undefined;
+  readonly logStartOffset: bigint | undefined;
   /** The offset after the last committed record. */
   readonly highWatermark: bigint | undefined;
   /** The size of the log on the leader's disk. */
@@ -163,7 +163,9 @@ function combineReports(topic: TopicView, byNode: ReadonlyMap<number, TopicLogs>
     sizeBytes: hasSizes ? sum(logs, (log) => log.sizeBytes) : undefined,
     diskBytes: sum(reports, (report) => sum(report.logs, (log) => log.sizeBytes)),
     ...(remotes.length > 0 && { remoteBytes: sum(remotes, (remote) => remote.sizeBytes) }),
-    records: hasOffsets ? sum(logs, (log) => (log.highWatermark ?? 0) - log.logStart) : undefined,
+    records: hasOffsets
+      ? sum(logs, (log) => (log.highWatermark ?? 0) - log.logStartOffset)
+      : undefined,
     producedBytes: sum(reports, (report) => report.producedBytes),
     producedRecords: sum(reports, (report) => report.producedRecords),
     fetchedBytes: sum(reports, (report) => report.fetchedBytes),
@@ -172,7 +174,7 @@ function combineReports(topic: TopicView, byNode: ReadonlyMap<number, TopicLogs>
       const log = led.get(partition);
       return withJson({
         partition,
-        logStart: log && BigInt(log.logStart),
+        logStartOffset: log && BigInt(log.logStartOffset),
         highWatermark: log?.highWatermark === undefined ? undefined : BigInt(log.highWatermark),
         sizeBytes: log?.sizeBytes,
         ...(log?.remote && {

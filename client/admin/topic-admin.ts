@@ -78,7 +78,7 @@ export interface ReplicaProgressInfo {
   /** Node ID. */
   readonly node: number;
   /** The replica's log end offset. */
-  readonly logEnd: bigint;
+  readonly logEndOffset: bigint;
   /** The offset up to which the replica's log is durable under the topic's flush policy. */
   readonly storedEnd: bigint;
   /** The high watermark reported for the replica. */
@@ -270,15 +270,16 @@ export class TopicAdmin {
       partitions: response.partitions.map((partition) => ({
         ...partition,
         leader: partition.leader,
-        progress: partition.progress.map(({ nodeId, logEnd, storedEnd, highWatermark, ...lag }) =>
-          withJson({
-            node: nodeId,
-            logEnd: BigInt(logEnd),
-            storedEnd: BigInt(storedEnd),
-            highWatermark: BigInt(highWatermark),
-            lagBytes: lag.lagBytes,
-            lagMs: lag.lagMs,
-          }),
+        progress: partition.progress.map(
+          ({ nodeId, logEndOffset, storedEnd, highWatermark, ...lag }) =>
+            withJson({
+              node: nodeId,
+              logEndOffset: BigInt(logEndOffset),
+              storedEnd: BigInt(storedEnd),
+              highWatermark: BigInt(highWatermark),
+              lagBytes: lag.lagBytes,
+              lagMs: lag.lagMs,
+            }),
         ),
       })),
     };

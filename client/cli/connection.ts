@@ -175,34 +175,32 @@ function loadTls(context: CommandContext): ClientTls | undefined {
     throw new UsageError(
       '--tls-ca or HIGHWATER_CLIENT_TLS_CA is empty. Set it to a file, or unset it to connect without TLS.',
     );
-  const certificate = context.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
+  const cert = context.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
   const key = context.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
-  if ((certificate === undefined) !== (key === undefined))
+  if ((cert === undefined) !== (key === undefined))
     throw new UsageError('--tls-cert and --tls-key must be used together');
-  if (ca === undefined && certificate === undefined) return undefined;
+  if (ca === undefined && cert === undefined) return undefined;
   return {
     ...(ca === undefined ? {} : { ca: readPem('tls-ca', ca) }),
-    ...(certificate === undefined || key === undefined
-      ? {}
-      : loadClientCertificate(certificate, key)),
+    ...(cert === undefined || key === undefined ? {} : loadClientCertificate(cert, key)),
   };
 }
 
 function loadClientCertificate(
   certificatePath: string,
   keyPath: string,
-): Pick<ClientTls, 'certificate' | 'key'> {
-  const certificate = readPem('tls-cert', certificatePath);
+): Pick<ClientTls, 'cert' | 'key'> {
+  const cert = readPem('tls-cert', certificatePath);
   const key = readPem('tls-key', keyPath);
-  if (isMatchingKey(key, certificate)) return { certificate, key };
+  if (isMatchingKey(key, cert)) return { cert, key };
   throw new UsageError(
     '--tls-cert and --tls-key: expected a PEM certificate and its matching private key',
   );
 }
 
-function isMatchingKey(key: Buffer, certificate: Buffer): boolean {
+function isMatchingKey(key: Buffer, cert: Buffer): boolean {
   try {
-    return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
+    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {
     return false;
   }

@@ -7,7 +7,7 @@ export interface Output {
   /** Terminal width, or undefined if stdout is not a terminal. */
   readonly columns: number | undefined;
   /** Prints a table, or one JSON object per row. */
-  rows(columns: readonly string[], rows: readonly Row[]): void;
+  rows<R extends Row>(columns: readonly (keyof NoInfer<R> & string)[], rows: readonly R[]): void;
   /** Prints key-value lines, or one JSON object. */
   value(value: Row): void;
   /** Prints the outcome of a command: `sentence`, or `value` with `--json`. */

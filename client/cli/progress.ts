@@ -40,7 +40,7 @@ export function reportLeaderless(
 ): Disposable {
   let reported = new Set<number>();
   return checkPeriodically(context, () => {
-    const leaderless = reader.withoutLeader;
+    const leaderless = reader.leaderlessPartitions;
     const [first, ...others] = leaderless.filter((partition) => !reported.has(partition));
     reported = new Set(leaderless);
     if (first === undefined) return;

@@ -66,7 +66,7 @@ export class ReassignmentRunner {
   /** Refreshes progress and starts as many reassignments as allowed. Returns false when done. */
   async #poll(signal: AbortSignal): Promise<boolean> {
     const startedBefore = this.#startedCount;
-    this.#update(await this.#client.admin.reassignments({ signal }));
+    this.#update(await this.#client.admin.listReassignments({ signal }));
     // Blocked reassignments free their slot. Skip targets with a full disk, or everything planned
     // for them would start and then compete for any space that is freed.
     const fullNodes = new Set([...this.#running.values()].flatMap((move) => move.fullDiskNodes));
@@ -99,8 +99,8 @@ export class ReassignmentRunner {
       output.note(`  ${name} to ${replicas.join(',')}${condition}${reason}`);
       for (const node of waitsFor) fenced.add(node);
     }
-    const growing = [...this.#running].flatMap(([name, { isGrowing }]) =>
-      isGrowing ? [name] : [],
+    const growing = [...this.#running].flatMap(([name, { isAddingReplicas }]) =>
+      isAddingReplicas ? [name] : [],
     );
     const which = growing.length === this.#running.size ? '' : ` of ${growing.join(', ')}`;
     if (growing.length > 0)
@@ -161,14 +161,14 @@ export class ReassignmentRunner {
       replicas: to,
       waitsFor: [],
       fullDiskNodes: [],
-      isGrowing: true,
+      isAddingReplicas: true,
     };
     const wasRunning = this.#running.has(name);
     // Track it before the call, so that it is also listed after an interrupt during the call.
     if (copiesData({ from, to }) && !wasRunning) this.#running.set(name, move);
     try {
       // The plan may be hours old. Without `expectedReplicas`, it could drop replicas added since.
-      await this.#client.admin.reassign({ topic, partition }, to, {
+      await this.#client.admin.reassignPartition({ topic, partition }, to, {
         expectedReplicas: from,
         signal,
       });

@@ -50,7 +50,7 @@ const sections = [
 function RoutedPage() {
   const { kind, name, detail } = currentRoute();
   if (store.feed.kind === 'lost' && store.feed.status === 401) return <SignIn />;
-  if (store.cluster.wallMs === 0) return <Loading />;
+  if (store.cluster.timestampMs === 0) return <Loading />;
   switch (kind) {
     case '':
       return <OverviewPage />;

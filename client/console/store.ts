@@ -33,7 +33,7 @@ class Store {
       applyMessage(this.cluster, message);
       if (message.kind === 'hello') void this.#loadSession();
       if (message.kind !== 'state') return;
-      sampleRates(this.rates, message.nodes, message.wallMs);
+      sampleRates(this.rates, message.nodes, message.timestampMs);
       recordHistory(this.history, this.cluster, this.focusedPartition);
     },
     onStatus: (status) => {

@@ -50,7 +50,7 @@ export class ConsumerPipeline {
     this.#monitor = new ConsumerMonitor(context, settings, this.membership);
     this.committer = new OffsetCommitter(this.coordinator, () => ({
       group: settings.group,
-      member: this.membership.member,
+      memberId: this.membership.memberId,
       generation: this.membership.generation,
     }));
     this.fetcher = new Fetcher({

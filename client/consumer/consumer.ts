@@ -69,8 +69,8 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   }
 
   /** This member's ID, as shown by `highwater group describe`. */
-  get member(): string {
-    return this.#pipeline.membership.member;
+  get memberId(): string {
+    return this.#pipeline.membership.memberId;
   }
 
   /** The partitions that this member owns, excluding those being revoked. */

@@ -60,7 +60,7 @@ interface MemberConnection {
 }
 
 export class GroupMembership {
-  readonly member: string;
+  readonly memberId: string;
   readonly #context: ClientContext;
   readonly #settings: ConsumerSettings;
   readonly #coordinator: GroupCoordinatorClient;
@@ -96,7 +96,7 @@ export class GroupMembership {
     this.#coordinator = coordinator;
     this.#listener = listener;
     this.#signal = signal;
-    this.member = context.runtime.random.uuid();
+    this.memberId = context.runtime.random.uuid();
     this.#sessionRenewedMs = context.runtime.clock.now();
     this.reportOwned = oncePerTick(context.runtime.clock, () => {
       const value = { generation: this.#generation, partitions: this.#listener.ownedPartitions() };
@@ -248,9 +248,9 @@ export class GroupMembership {
 
   #hello(): MemberMessage {
     const { group, topics, topicPattern, instanceId, assignor, sessionTimeoutMs } = this.#settings;
-    const { member } = this;
+    const { memberId } = this;
     const clientId = this.#context.channels.headers['highwater-client'] ?? '';
-    const hello = { group, member, instanceId, topics, topicPattern, assignor, clientId };
+    const hello = { group, memberId, instanceId, topics, topicPattern, assignor, clientId };
     return {
       message: {
         kind: 'hello',

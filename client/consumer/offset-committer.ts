@@ -32,7 +32,7 @@ interface PendingCommit {
 
 interface MemberIdentity {
   readonly group: string;
-  readonly member: string;
+  readonly memberId: string;
   readonly generation: number;
 }
 

@@ -36,7 +36,7 @@ export interface WrittenPosition {
 }
 
 /** The durability to wait for. */
-export type WantedLevel =
+export type DurabilityTarget =
   | {
       /** Wait until the records satisfy this acknowledgement level. */
       readonly acks: Acks;
@@ -47,7 +47,7 @@ export type WantedLevel =
     };
 
 /** How widely records have been replicated. */
-export interface StoredLevel {
+export interface DurabilityStatus {
   /** Whether the requested level was reached before the timeout. */
   readonly isReached: boolean;
   /** IDs of the brokers that have stored the records. Empty if the leader never responded. */
@@ -57,7 +57,7 @@ export interface StoredLevel {
 }
 
 /** Limits on waiting for durability. */
-export interface StoredLimits {
+export interface DurabilityOptions {
   /**
    * How long to wait, in milliseconds.
    * @defaultValue 30000
@@ -71,7 +71,7 @@ const defaultTimeoutMs = 30_000;
 const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 
-function validateWantedLevel(wanted: WantedLevel, limits: StoredLimits): void {
+function validateWantedLevel(wanted: DurabilityTarget, limits: DurabilityOptions): void {
   const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
   validateOptions(wanted, 'level');
   if ('replicas' in wanted) validateCount(wanted.replicas, 1, 'replicas');
@@ -84,9 +84,9 @@ function validateWantedLevel(wanted: WantedLevel, limits: StoredLimits): void {
 export async function awaitStoredLevel(
   context: ClientContext,
   position: WrittenPosition,
-  wanted: WantedLevel,
-  limits: StoredLimits = {},
-): Promise<StoredLevel> {
+  wanted: DurabilityTarget,
+  limits: DurabilityOptions = {},
+): Promise<DurabilityStatus> {
   validateWantedLevel(wanted, limits);
   try {
     return await pollUntilReached(context, position, wanted, limits);
@@ -98,12 +98,12 @@ export async function awaitStoredLevel(
 async function pollUntilReached(
   context: ClientContext,
   position: WrittenPosition,
-  wanted: WantedLevel,
-  limits: StoredLimits,
-): Promise<StoredLevel> {
+  wanted: DurabilityTarget,
+  limits: DurabilityOptions,
+): Promise<DurabilityStatus> {
   const { clock, random } = context.runtime;
   const deadlineMs = clock.now() + (limits.timeoutMs ?? defaultTimeoutMs);
-  let last: StoredLevel = { isReached: false, storedBy: [], isrSize: 0 };
+  let last: DurabilityStatus = { isReached: false, storedBy: [], isrSize: 0 };
   const { signal } = limits;
   const query = () => {
     throwIfAborted(signal);
@@ -141,7 +141,7 @@ function toWriteError(error: HighwaterError): HighwaterError {
 function queryLeader(
   context: ClientContext,
   position: WrittenPosition,
-  wanted: WantedLevel,
+  wanted: DurabilityTarget,
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<AwaitStoredResponse> {
   const { topicId, partition, offset, leaderEpoch } = position;
@@ -172,7 +172,7 @@ function queryLeader(
 }
 
 /** The result of {@link Producer.barrier} for one partition. */
-export interface BarrierResult extends StoredLevel {
+export interface BarrierResult extends DurabilityStatus {
   /** The topic name. */
   readonly topic: string;
   /** The partition number. */
@@ -201,7 +201,7 @@ interface BarrierHost {
 export async function runBarrier(
   context: ClientContext,
   host: BarrierHost,
-  wanted: WantedLevel & StoredLimits,
+  wanted: DurabilityTarget & DurabilityOptions,
 ): Promise<readonly BarrierResult[]> {
   validateWantedLevel(wanted, validateOptions(wanted, 'barrier'));
   const { clock } = context.runtime;
@@ -243,8 +243,8 @@ interface Loss {
   readonly error: HighwaterError;
 }
 
-type BarrierCheck = WantedLevel &
-  StoredLimits & {
+type BarrierCheck = DurabilityTarget &
+  DurabilityOptions & {
     readonly deadlineMs: number;
     /** Collected across partitions, so that no loss is forgotten before it is reported. */
     readonly losses: Loss[];

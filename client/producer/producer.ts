@@ -24,9 +24,9 @@ import { BulkWriter } from './bulk-writer.ts';
 import {
   awaitStoredLevel,
   type BarrierResult,
+  type DurabilityOptions,
+  type DurabilityTarget,
   runBarrier,
-  type StoredLimits,
-  type WantedLevel,
 } from './durability.ts';
 import type { PartitionHost, PartitionProducer } from './partition-producer.ts';
 import { ProducerIdManager, type ProducerIdSource } from './producer-id-manager.ts';
@@ -347,7 +347,7 @@ export class Producer implements AsyncDisposable {
    * @throws `ACK_TIMEOUT` if the flush times out, or `LEADERSHIP_LOST` if a new leader lacks
    * acknowledged records.
    */
-  barrier(wanted: WantedLevel & StoredLimits): Promise<readonly BarrierResult[]> {
+  barrier(wanted: DurabilityTarget & DurabilityOptions): Promise<readonly BarrierResult[]> {
     const host = { flush: () => this.#accumulator.flush(), sender: this.#sender };
     return runBarrier(this.#context, host, wanted);
   }

@@ -9,7 +9,12 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { Session } from '../session.ts';
-import type { StoredLevel, StoredLimits, WantedLevel, WrittenPosition } from './durability.ts';
+import type {
+  DurabilityOptions,
+  DurabilityStatus,
+  DurabilityTarget,
+  WrittenPosition,
+} from './durability.ts';
 
 /** Shared by the receipts of all records in a batch. */
 export interface BatchReceipt {
@@ -23,9 +28,9 @@ export interface BatchReceipt {
   /** Waits for the records to reach a stronger level. */
   readonly storedLevel: (
     position: WrittenPosition,
-    wanted: WantedLevel,
-    limits?: StoredLimits,
-  ) => Promise<StoredLevel>;
+    wanted: DurabilityTarget,
+    limits?: DurabilityOptions,
+  ) => Promise<DurabilityStatus>;
 }
 
 /** Describes where a record was written and how durable it was when acknowledged. */
@@ -109,7 +114,7 @@ export class Receipt {
    * @throws `ACK_TIMEOUT` on a timeout, or `LEADERSHIP_LOST` if the record may have been lost in a
    * failover.
    */
-  async reached(acks: Acks, limits?: StoredLimits): Promise<StoredLevel> {
+  async reached(acks: Acks, limits?: DurabilityOptions): Promise<DurabilityStatus> {
     const position = positionAfter(this.#batch, this.#index);
     if (position === undefined)
       throw new HighwaterError(

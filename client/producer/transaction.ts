@@ -21,7 +21,7 @@ export interface StagedChanges {
 /** A {@link Consumer}, as far as {@link Transaction.commitOffset} needs it. */
 export interface TransactionalConsumer {
   /** The consumer's member ID. */
-  readonly member: string;
+  readonly memberId: string;
   /** @internal */
   stageOffset(transaction: Transaction, handled: ReadRecord | TypedRecord | ReadBatch): void;
 }

@@ -5,7 +5,7 @@ import {
   type Acknowledgement,
   deliveryService,
 } from '../../proto/generated/highwater/v1/delivery.ts';
-import type { Disposition } from '../../proto/model/delivery.ts';
+import type { AcknowledgeType } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
@@ -22,7 +22,7 @@ import type { WorkerContext } from './worker-context.ts';
 
 /** The action that a worker requests for a record. */
 export interface Verdict {
-  readonly disposition: Disposition;
+  readonly type: AcknowledgeType;
   readonly delayMs?: number | undefined;
   readonly reason?: string;
   readonly transaction?: TransactionRef;
@@ -212,8 +212,8 @@ export class Acknowledger {
 }
 
 /** Whether the record is never delivered again once the broker has confirmed this verdict. */
-export function finishesRecord({ disposition, transaction }: Verdict): boolean {
-  return transaction === undefined && (disposition === 'accept' || disposition === 'reject');
+export function finishesRecord({ type, transaction }: Verdict): boolean {
+  return transaction === undefined && (type === 'accept' || type === 'reject');
 }
 
 export function finishedError({ record }: ReceivedRecord): HighwaterError {
@@ -244,17 +244,17 @@ function toRanges(entries: Iterable<Pending>): Acknowledgement[] {
   const ranges: Acknowledgement[] = [];
   for (const entry of [...entries].sort((a, b) => a.offset - b.offset)) {
     const { attempt } = entry.received;
-    const { disposition, delayMs, reason = '' } = entry.verdict;
+    const { type, delayMs, reason = '' } = entry.verdict;
     const last = ranges.at(-1);
     const extendsLast =
       last?.lastOffset === entry.offset - 1 &&
-      last.disposition === disposition &&
+      last.type === type &&
       last.attempt === attempt &&
       last.delayMs === delayMs &&
       last.reason === reason;
     if (extendsLast) ranges.pop();
     const firstOffset = extendsLast ? last.firstOffset : entry.offset;
-    ranges.push({ firstOffset, lastOffset: entry.offset, disposition, attempt, delayMs, reason });
+    ranges.push({ firstOffset, lastOffset: entry.offset, type, attempt, delayMs, reason });
   }
   return ranges;
 }

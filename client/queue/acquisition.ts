@@ -64,9 +64,9 @@ export class Acquisition {
   }
 
   /** Gives the record back without waiting. If that fails, its lock expires instead. */
-  abandon(disposition: 'release' | 'return', reason: string): void {
+  abandon(type: 'release' | 'return', reason: string): void {
     if (!this.isHeld) return;
-    this.#host.send(this.received, { disposition, reason }).catch(() => undefined);
+    this.#host.send(this.received, { type, reason }).catch(() => undefined);
     this.lose(notHeldError(this.received, reason));
   }
 
@@ -85,7 +85,7 @@ export class Acquisition {
     if (!this.isHeld || this.#isRenewing || nowMs < this.#lockedAtMs + this.#lockMs / 3) return;
     this.#isRenewing = true;
     try {
-      this.#lockMs = await this.#host.send(this.received, { disposition: 'renew' });
+      this.#lockMs = await this.#host.send(this.received, { type: 'renew' });
       this.#lockedAtMs = nowMs;
     } catch (caught) {
       const error = HighwaterError.from(caught);

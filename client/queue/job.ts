@@ -54,8 +54,8 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
     attempt: acquisition.received.attempt,
     maxAttempts: acquisition.received.maxAttempts,
     signal: acquisition.signal,
-    ack: () => acquisition.settle({ disposition: 'accept' }),
-    reject: (reason) => acquisition.settle({ disposition: 'reject', reason: formatReason(reason) }),
+    ack: () => acquisition.settle({ type: 'accept' }),
+    reject: (reason) => acquisition.settle({ type: 'reject', reason: formatReason(reason) }),
     async retry(options = {}) {
       const { afterMs, reason } = validateOptions(options, 'retry');
       rejectUnknownOptions(options, { afterMs, reason }, 'retry');
@@ -63,7 +63,7 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
         afterMs === undefined ? undefined : validateCount(Math.ceil(afterMs), 0, 'afterMs');
       // The caller cannot tell how far a failed transaction got. The broker retries what reached it.
       if (acquisition.verdict?.transaction !== undefined) return;
-      await acquisition.settle({ disposition: 'release', delayMs, reason: formatReason(reason) });
+      await acquisition.settle({ type: 'release', delayMs, reason: formatReason(reason) });
     },
   };
   const job = Object.assign(record, controls);
@@ -78,7 +78,7 @@ export function stageAck(
   const acquisition = acquisitions.get(job);
   if (acquisition === undefined) return undefined;
   staged.add(acquisition);
-  return (transaction) => acquisition.settle({ disposition: 'accept', transaction });
+  return (transaction) => acquisition.settle({ type: 'accept', transaction });
 }
 
 export function wasStaged(acquisition: Acquisition): boolean {

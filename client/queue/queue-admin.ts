@@ -69,7 +69,7 @@ export interface QueuePartitionInfo extends JobCounts {
 /** A worker of a queue, or a Kafka share consumer. */
 export interface QueueWorkerInfo {
   /** The worker's ID. */
-  readonly member: string;
+  readonly memberId: string;
   /** The `clientId` of its client. */
   readonly clientId: string;
   /** The IP address that it connects from. */
@@ -246,7 +246,7 @@ function toQueueInfo({ name, config, members, partitions }: DescribeQueueRespons
     oldestAgeMs:
       isComplete && agesMs.length > 0 ? agesMs.reduce((a, b) => Math.max(a, b)) : undefined,
     workers: members.map(({ memberId, clientId, clientHost, assigned }) => ({
-      member: memberId,
+      memberId,
       clientId,
       clientHost,
       assigned: partitionNames(assigned),

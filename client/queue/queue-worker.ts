@@ -117,7 +117,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   }
 
   /** This worker's ID, as shown by `highwater queue describe --workers`. */
-  get member(): string {
+  get memberId(): string {
     return this.#context.memberId;
   }
 
@@ -247,8 +247,8 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       this.#settle(
         acquisition,
         wasStaged(acquisition)
-          ? { disposition: 'release', reason: 'the transaction did not commit' }
-          : { disposition: 'accept' },
+          ? { type: 'release', reason: 'the transaction did not commit' }
+          : { type: 'accept' },
       );
     } catch (caught) {
       this.#onJobFailed(acquisition, caught);
@@ -267,7 +267,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     const fields = { group: queue, topic, partition, offset: String(offset), attempt, err };
     log.debug(message, fields);
     log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
-    this.#settle(acquisition, { disposition: isPermanent(err) ? 'reject' : 'release', reason });
+    this.#settle(acquisition, { type: isPermanent(err) ? 'reject' : 'release', reason });
   }
 
   /** Settles a job unless its handler has. The next job does not wait for the confirmation. */

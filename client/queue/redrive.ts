@@ -215,7 +215,7 @@ class Redrive {
       tx.stage({
         async send(transaction) {
           const [error] = await coordinator.commit(
-            { group, member: '', generation: 0, offsets: [progress], transaction },
+            { group, memberId: '', generation: 0, offsets: [progress], transaction },
             timeoutMs,
           );
           if (error !== undefined) throw error;

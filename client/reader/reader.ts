@@ -116,7 +116,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
   }
 
   /** The unfinished partitions that currently have no leader, which explains a stalled read. */
-  get withoutLeader(): readonly number[] {
+  get leaderlessPartitions(): readonly number[] {
     const { topic, partition: only } = this.#options;
     const done = new Set(
       this.#cursors.filter(({ isDone }) => isDone).map(({ partition }) => partition),

@@ -25,7 +25,7 @@ export class EventJournal {
   /** Records the events of a committed change. */
   add(drafts: readonly EventDraft[], revision: Revision): void {
     const events = summarizeEvents(drafts);
-    this.#journal.append(events, { wallMs: this.#clock.wall(), revision });
+    this.#journal.append(events, { timestampMs: this.#clock.wall(), revision });
     this.wakeWaiters();
     for (const { kind, subject, reason, details } of events) {
       this.#logger.info(kind, `${subject}: ${reason}`, { subject, ...details, revision });

@@ -236,7 +236,7 @@ function loadHardState(store: KeyValueStore): HardState | undefined {
 
 function voteLostError(): HighwaterError {
   return new HighwaterError(
-    'DAMAGED_LOG',
+    'CORRUPT_LOG',
     "this controller's stored term and vote are missing or corrupt; empty its storage and add the node to the quorum as a new voter",
   );
 }

@@ -87,7 +87,7 @@ export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Pro
   const summary = inspectControllerStore(store);
   if (summary.image.clusterId === undefined)
     throw new HighwaterError(
-      'DAMAGED_LOG',
+      'CORRUPT_LOG',
       "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
     );
   const newTerm = term(Math.max(summary.term, summary.lastTerm) + recoveryEpochJump);

@@ -23,7 +23,7 @@ export interface StateMessage {
   readonly kind: 'state';
   readonly isFull: boolean;
   /** The node's wall-clock time in epoch milliseconds. */
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly revision: number;
   /** The node has lost contact with the controllers, so its metadata may be out of date. */
   readonly isStale: boolean;
@@ -113,9 +113,9 @@ export interface EventRow {
   readonly sequence: number;
   /** The term in which the journal was read. */
   readonly term: number;
-  /** The metadata revision of the event. Unlike `wallMs`, it never decreases. */
+  /** The metadata revision of the event. Unlike `timestampMs`, it never decreases. */
   readonly revision: number;
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;
@@ -172,15 +172,15 @@ export interface GroupView {
   readonly protocolType: string;
   readonly state: string;
   readonly members: readonly {
-    readonly member: string;
+    readonly memberId: string;
     readonly clientId: string;
     readonly clientHost: string;
-    readonly held: readonly string[];
+    readonly owned: readonly string[];
   }[];
   readonly partitions: readonly {
     readonly topic: string;
     readonly partition: number;
-    readonly member: string;
+    readonly memberId: string;
     readonly committed: string | null;
     readonly highWatermark: string | null;
     readonly lagRecords: string | null;
@@ -201,7 +201,7 @@ export interface ControlledNode {
   readonly id: number;
   /** The injected fault, or `running` if there is none. */
   readonly condition: 'running' | 'killed' | 'paused' | 'isolated' | 'slowed' | 'starting';
-  readonly offers: readonly NodeAction[];
+  readonly actions: readonly NodeAction[];
 }
 
 /** The state of the sample traffic of `highwater dev`. */
@@ -375,7 +375,7 @@ export interface QueueView extends JobCountsView {
   readonly name: string;
   readonly settings: QueueSettings;
   readonly workers: readonly {
-    readonly member: string;
+    readonly memberId: string;
     readonly clientId: string;
     readonly clientHost: string;
     readonly assigned: readonly string[];

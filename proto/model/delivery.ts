@@ -17,7 +17,7 @@ export const deadLetterHeaderPrefix = 'highwater.dead-letter.';
  * - `renew` restarts its lock.
  * - `return` makes it ready at once, without counting the attempt.
  */
-export type Disposition = 'accept' | 'release' | 'reject' | 'renew' | 'return';
+export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'return';
 
 /** Consecutive offsets, including both ends. */
 export interface OffsetRange {
@@ -31,7 +31,7 @@ export interface AcquiredRange extends OffsetRange {
 }
 
 export interface Acknowledgement extends OffsetRange {
-  readonly disposition: Disposition;
+  readonly type: AcknowledgeType;
   /** Unless 0, only this delivery is meant, and not a later one to the same worker. */
   readonly attempt?: number;
   /** For a release: replaces the queue's backoff. */

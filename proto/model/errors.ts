@@ -91,7 +91,7 @@ export const errorTable = {
     'DEADLINE_EXCEEDED',
     'Fewer than semi.sync.replicas replicas stored the record within the timeout.',
   ),
-  SEMI_SYNC_OFF: permanent(
+  SEMI_SYNC_DISABLED: permanent(
     'FAILED_PRECONDITION',
     'The topic does not allow acks=semi-sync (semi.sync.replicas is 0).',
   ),
@@ -184,7 +184,7 @@ export const errorTable = {
     'UNAVAILABLE',
     'The records are in remote storage, which the broker cannot reach or may not read.',
   ),
-  DAMAGED_LOG: transient(
+  CORRUPT_LOG: transient(
     'DATA_LOSS',
     "This replica's data is corrupt; another replica may be able to serve it.",
   ),

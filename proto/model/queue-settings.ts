@@ -107,7 +107,7 @@ export const queueSettings: readonly SettingDefinition[] = Object.entries(defini
 export interface QueueSettings {
   readonly topics: readonly string[];
   /** Where to start in a topic without stored progress. */
-  readonly start: 'earliest' | 'latest' | { readonly agoMs: number };
+  readonly from: 'earliest' | 'latest' | { readonly agoMs: number };
   readonly attempts: number;
   readonly lockMs: number;
   /** The limit on the acquired records of one partition. */
@@ -140,7 +140,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
   const sessionTimeoutMs = number('share.session.timeout.ms');
   return {
     topics: [...new Set(listItems(text('queue.topics')))],
-    start: parseStart(text('share.auto.offset.reset')),
+    from: parseStart(text('share.auto.offset.reset')),
     attempts: number('share.delivery.count.limit'),
     lockMs: number('share.record.lock.duration.ms'),
     maxInFlight: number('share.partition.max.record.locks'),
@@ -158,7 +158,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
 
 export const defaultQueueSettings = readQueueSettings(new Map());
 
-function parseStart(text: string): QueueSettings['start'] {
+function parseStart(text: string): QueueSettings['from'] {
   if (text === 'earliest' || text === 'latest') return text;
   const parts = isoDuration.exec(text) ?? [];
   const agoMs = [dayMs, hourMs, 60_000, 1_000].reduce(

@@ -228,7 +228,7 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     const target = (await direct.admin.describeCluster()).controller === 3 ? 2 : 3;
     cluster.pause(target);
     onTestFinished(() => cluster.resume(target));
-    await direct.admin.reassign({ topic: 'moving', partition: 0 }, [1, target]);
+    await direct.admin.reassignPartition({ topic: 'moving', partition: 0 }, [1, target]);
     await expectText(page, '[data-row="moving/0"]', `1, ${target} 0 %`);
   });
 

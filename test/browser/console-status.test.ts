@@ -107,7 +107,7 @@ const state: StateMessage = {
   ...{
     kind: 'state',
     isFull: true,
-    wallMs: 0,
+    timestampMs: 0,
     revision: 1,
     isStale: false,
     controller: 1,
@@ -134,7 +134,7 @@ async function openWithFeed(
   const url = cluster.httpAddresses[0] ?? '';
   const { page } = await openPage(browser, 'about:blank', { width: 1440, height: 1000 });
   await page.route('**/api/live', (route) =>
-    route.fulfill({ body: `data: ${JSON.stringify({ ...message, wallMs: Date.now() })}\n\n` }),
+    route.fulfill({ body: `data: ${JSON.stringify({ ...message, timestampMs: Date.now() })}\n\n` }),
   );
   await page.goto(url);
   return page;

@@ -53,7 +53,7 @@ describe('connect diagnostics', () => {
     onTestFinished(() => void server.close());
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
-    const tls = { ca: pem('authority'), certificate: null as never, key: null as never };
+    const tls = { ca: pem('authority'), cert: null as never, key: null as never };
     const connecting = connect({ brokers: [`127.0.0.1:${port}`], connectTimeoutMs: 1_000, tls });
     const error = await rejection(connecting);
     expect(error.message).toMatch(/closed the connection immediately/);
@@ -113,9 +113,9 @@ describe('connect with a TLS callback', () => {
   const path = (name: string): string =>
     fileURLToPath(new URL(`../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 
-  const loadTls = (certificate: string, key = certificate): ClientTls => ({
+  const loadTls = (cert: string, key = cert): ClientTls => ({
     ca: readFileSync(path('uses-authority')),
-    certificate: readFileSync(path(certificate)),
+    cert: readFileSync(path(cert)),
     key: readFileSync(path(`${key}.key`)),
   });
 

@@ -42,8 +42,8 @@ describe('client argument validation', () => {
   it.each([
     [{ connectTimeoutMs: '5000' }, /^connectTimeoutMs "5000": expected a number/],
     [{ tls: { pfx: 'pem' } }, /^tls: unknown option "pfx"; expected one of ca, /],
-    [{ tls: { key: 'pem' } }, /^tls: certificate and key must be set together$/],
-    [{ tls: { certificate: 'pem', key: 'pem' } }, /^invalid tls option: /],
+    [{ tls: { key: 'pem' } }, /^tls: cert and key must be set together$/],
+    [{ tls: { cert: 'pem', key: 'pem' } }, /^invalid tls option: /],
     [{ tls: { ca: './ca.pem' } }, /^invalid tls option: /],
     [{ brokers: [undefined] }, /^brokers: invalid address undefined/],
     [
@@ -169,7 +169,9 @@ describe('client argument validation', () => {
     }
     expect(() => producer.writer(untyped({ atomic: true }))).toThrow(/"atomic"/);
     const election = untyped({ unclean: true, dryrun: true });
-    const error = await rejection(hw.admin.elect({ topic: 'orders', partition: 0 }, election));
+    const error = await rejection(
+      hw.admin.electLeader({ topic: 'orders', partition: 0 }, election),
+    );
     expect(error.message).toMatch(/"dryrun"; expected dryRun$/);
     expect(cluster.topics.get('orders')?.partitions[0]?.values()).toEqual([]);
   });
@@ -186,7 +188,10 @@ describe('client argument validation', () => {
         rejection(hw.groups.reset('billing', untyped(reset), untyped({ dryRun: true }))),
         /^limits: .*"dryRun"; expected one of timeoutMs, signal$/,
       ],
-      [rejection(hw.admin.drain(1, untyped({ unde: true }))), /^drain: .*"unde"; expected undo$/],
+      [
+        rejection(hw.admin.drainBroker(1, untyped({ unde: true }))),
+        /^drain: .*"unde"; expected undo$/,
+      ],
     ];
     for (const [call, message] of rejected)
       expect((await cluster.run(call)).message).toMatch(message);
@@ -242,7 +247,7 @@ describe('client argument validation', () => {
 
   it('rejects a node ID that would overflow 32 bits', async () => {
     const hw = await connected();
-    const error = await cluster.run(rejection(hw.admin.remove(2 ** 32 + 2)));
+    const error = await cluster.run(rejection(hw.admin.removeBroker(2 ** 32 + 2)));
     expect(error.code).toBe('INVALID_REQUEST');
     expect(cluster.leaving.size).toBe(0);
   });

@@ -149,7 +149,7 @@ it('kafka-reassign-partitions sets a throttle, moves a replica and clears the th
       ?.value;
   await reassign('--execute', '--throttle', '5000000');
   await expect.poll(rate).toBe('5000000');
-  await expect.poll(() => client.admin.reassignments()).toEqual([]);
+  await expect.poll(() => client.admin.listReassignments()).toEqual([]);
   expect(await reassign('--verify')).toContain('moved-0 is completed');
   await expect.poll(rate).toBeUndefined();
 });

@@ -80,9 +80,12 @@ describe('broker removal', () => {
     const health = () => probe.unary(healthCheck, { service: '' }, { timeoutMs: 10_000 });
     expect(await readiness()).toBe('ready\n');
     expect(await health()).toEqual({ status: 1 });
-    expect(await hw.admin.remove(2)).toEqual({ replicasLeft: 0, kept: [] });
+    expect(await hw.admin.removeBroker(2)).toEqual({ replicasLeft: 0, blockedReplicas: [] });
     await using viaRemoved = await connect({ brokers: [cluster.brokers[1] ?? ''] });
-    expect(await viaRemoved.admin.leaving(2)).toMatchObject({ isLeaving: true, replicasLeft: 0 });
+    expect(await viaRemoved.admin.decommissionProgress(2)).toMatchObject({
+      isLeaving: true,
+      replicasLeft: 0,
+    });
     await expect
       .poll(readiness, { timeout: 10_000 })
       .toContain('does not know this broker any more');

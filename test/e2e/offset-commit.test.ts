@@ -21,7 +21,7 @@ describe('offset commits by non-members', () => {
       ...{ topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(number) },
       ...{ position, metadata: '' },
     }));
-    const commit = { group: 'billing', member: '', generation: 0, offsets };
+    const commit = { group: 'billing', memberId: '', generation: 0, offsets };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
       timeoutMs: 5_000,
     });
@@ -43,7 +43,7 @@ describe('offset commits by non-members', () => {
     const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
     const commit = {
       group: 'billing',
-      member: '',
+      memberId: '',
       generation: 0,
       offsets: [{ ...target, metadata: '' }],
     };
@@ -88,7 +88,7 @@ describe('offset commits by non-members', () => {
     const offsets = [{ ...target, position, metadata: 'n'.repeat(500_000) }];
     const before = liveHeapBytes();
     for (let at = 0; at < 60; at++) {
-      const commit = { group: `group-${at}`, member: '', generation: 0, offsets };
+      const commit = { group: `group-${at}`, memberId: '', generation: 0, offsets };
       const { results } = await channel.unary(groupService.commitOffsets, commit, {
         timeoutMs: 5_000,
       });

@@ -33,7 +33,7 @@ async function work(brokers: readonly string[]): Promise<void> {
       await producer.send({ ...partition, value: `${acks} ${count}` }, { acks });
   const leader = await waitForLeader(client, partition, 3);
   const [info] = (await client.admin.describeTopic('golden')).partitions;
-  await client.admin.elect(partition, { leader: pickOther(info?.replicas ?? [], leader) });
+  await client.admin.electLeader(partition, { leader: pickOther(info?.replicas ?? [], leader) });
   const { controller = 1 } = await client.admin.describeCluster();
   await client.admin.transferController(pickOther(voters, controller));
   await producer.send({ ...partition, value: 'last' });

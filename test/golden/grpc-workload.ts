@@ -180,15 +180,15 @@ const noTopicId = '' as TopicId;
 async function administerCluster({ admin }: Client, leader: number): Promise<void> {
   const [info] = (await admin.describeTopic(topic)).partitions;
   const replicas = info?.replicas ?? [];
-  await admin.elect(topicPartition, { leader: otherThan(leader, replicas) });
-  await admin.drain(4);
-  await admin.drain(4, { undo: true });
-  await admin.reassign(topicPartition, replicas.toReversed());
+  await admin.electLeader(topicPartition, { leader: otherThan(leader, replicas) });
+  await admin.drainBroker(4);
+  await admin.drainBroker(4, { undo: true });
+  await admin.reassignPartition(topicPartition, replicas.toReversed());
   const { controller = 1 } = await admin.describeCluster();
   await admin.transferController(otherThan(controller, [1, 2, 3]));
   await expectRejection('INVALID_VOTERS', admin.addVoter(4, { timeoutMs: 5_000 }));
   await admin.finalizeFeatures();
-  await admin.remove(4);
+  await admin.removeBroker(4);
 }
 
 function otherThan(excluded: number, nodes: readonly number[]): number {

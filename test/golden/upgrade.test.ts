@@ -37,7 +37,7 @@ it('keeps a level-1 cluster at level 1 through a rolling restart, until level 2 
   const [first, second] = await startLevelOneCluster();
   await using client = await connect({ brokers: [first.grpc, second.grpc] });
   const captured = await readReplica(client, { topic, partition: 0 });
-  await client.admin.reassign({ topic, partition: 1 }, [1, 2]);
+  await client.admin.reassignPartition({ topic, partition: 1 }, [1, 2]);
   await expectLosslessRestarts(client, { topic, partition: 1 }, [first, second]);
 
   using kafka = await KafkaTestClient.connect(second.grpc);

@@ -23,7 +23,7 @@ const maxBacklog = 400;
 
 interface HandledRecord {
   readonly at: bigint;
-  readonly member: string;
+  readonly memberId: string;
   readonly partition: number;
   readonly offset: bigint;
   readonly key: string;
@@ -66,13 +66,13 @@ class Members {
   }
 
   #read(line: string): void {
-    const [at = '0', member = '', event, partition, offset = '0', key = '', value] =
+    const [at = '0', memberId = '', event, partition, offset = '0', key = '', value] =
       line.split(' ');
-    if (event === 'joining') this.#joining.get(member)?.();
+    if (event === 'joining') this.#joining.get(memberId)?.();
     if (event !== 'handled') return;
     this.handled.push({
       at: BigInt(at),
-      member,
+      memberId,
       partition: Number(partition),
       offset: BigInt(offset),
       key,
@@ -218,7 +218,7 @@ async function waitForStableGroup(client: Client, count: number): Promise<number
   const from = Date.now();
   for (;;) {
     const group = await client.groups.describe('billing').catch(() => undefined);
-    const held = new Set(group?.members.flatMap((member) => member.held));
+    const held = new Set(group?.members.flatMap((member) => member.owned));
     const isStable = group?.state === 'stable' && group.members.length === count;
     if (isStable && held.size === partitions) return Date.now() - from;
     if (Date.now() - from > 30_000)
@@ -254,13 +254,13 @@ async function until(handled: readonly HandledRecord[], predicate: () => boolean
 function expectNothingSkipped(handled: readonly HandledRecord[], sent: readonly number[]): void {
   const next = new Map<string, number>();
   const violations: string[] = [];
-  for (const { key, value, member, partition, offset } of handled.toSorted((a, b) =>
+  for (const { key, value, memberId, partition, offset } of handled.toSorted((a, b) =>
     a.at < b.at ? -1 : 1,
   )) {
     const expected = next.get(key) ?? 0;
     if (value > expected)
       violations.push(
-        `${member} handled ${key} ${value} (${partition}@${offset}) before ${expected}`,
+        `${memberId} handled ${key} ${value} (${partition}@${offset}) before ${expected}`,
       );
     if (value === expected) next.set(key, value + 1);
   }

@@ -121,10 +121,10 @@ describe('a cluster with TLS and tokens', () => {
     };
     const mutual = await ProcessCluster.start({ nodes: 1, settings });
     const connectAs = (name: string) => {
-      const [ca, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map((file) =>
+      const [ca, cert, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map((file) =>
         readFileSync(pathTo(file)),
       ) as [Buffer, Buffer, Buffer];
-      return client({ brokers: mutual.brokers, tls: { ca, certificate, key } });
+      return client({ brokers: mutual.brokers, tls: { ca, cert, key } });
     };
     try {
       await using anna = await connectAs('anna');

@@ -34,7 +34,8 @@ describe('data loss estimates of cluster elect', () => {
     return {
       ...{ time, network, first, second, third, write },
       storedAt: (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0,
-      preview: async () => (await run(client.admin.elect(partition, { dryRun: true }))).candidates,
+      preview: async () =>
+        (await run(client.admin.electLeader(partition, { dryRun: true }))).candidates,
       runCli: (line: string, command = clusterElectCommand) =>
         runSimulated(operator, command, line),
     };

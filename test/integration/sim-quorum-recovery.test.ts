@@ -72,7 +72,7 @@ describe('quorum recovery that loses replica state changes', () => {
 
   it('does not count a removed replica in place of one that has the records', async () => {
     const { time, admin, run, write, kill, start, recover, outcome } = await setUp([4, 5, 6]);
-    await run(admin.reassign({ topic: 't', partition: 0 }, [4, 5, 7]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [4, 5, 7]));
     await time.advance(3_000);
     await kill(5);
     await write(2);
@@ -85,7 +85,7 @@ describe('quorum recovery that loses replica state changes', () => {
 
   it('marks the election unclean when all replicas had been reassigned', async () => {
     const { time, admin, run, start, recover, outcome } = await setUp([4, 5]);
-    await run(admin.reassign({ topic: 't', partition: 0 }, [6, 7]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [6, 7]));
     await time.advance(5_000);
     await recover();
     await start(4, 5, 6, 7);
@@ -111,7 +111,7 @@ describe('quorum recovery that loses replica state changes', () => {
     await write(3);
     await kill(4);
     await start(5);
-    await run(admin.elect({ topic: 't', partition: 0 }, { leader: 5, unclean: true }));
+    await run(admin.electLeader({ topic: 't', partition: 0 }, { leader: 5, unclean: true }));
     await write(1);
     await recover();
     await start(4, 5);

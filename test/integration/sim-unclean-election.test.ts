@@ -32,7 +32,7 @@ describe('a replica that rejoins after an unclean election', () => {
     const failOver = async (records: number, deletedBefore?: bigint): Promise<void> => {
       survivor.start();
       await time.advance(3_000);
-      await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
+      await run(client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true }));
       await write(records);
       if (deletedBefore !== undefined)
         await run(client.admin.deleteRecords({ topic: 't', partition: 0, before: deletedBefore }));
@@ -55,7 +55,7 @@ describe('a replica that rejoins after an unclean election', () => {
       await run(client.admin.deleteRecords({ topic: 't', partition: 0, before: 10n }));
       former.kill();
       await failOver(records);
-      await run(client.admin.elect({ topic: 't', partition: 0 }, { leader: former.id }));
+      await run(client.admin.electLeader({ topic: 't', partition: 0 }, { leader: former.id }));
       await world.time.advance(1_000);
       const count = async (): Promise<number> => {
         let read = 0;
@@ -118,7 +118,10 @@ describe('a replica that rejoins after an unclean election', () => {
     await time.advance(2_000);
     for (const broker of cluster.brokers) broker.start();
     await time.advance(4_000);
-    const elected = client.admin.elect({ topic: 't', partition: 0 }, { unclean: true, leader: 2 });
+    const elected = client.admin.electLeader(
+      { topic: 't', partition: 0 },
+      { unclean: true, leader: 2 },
+    );
     await time.runUntil(() => cluster.partitions()[0]?.state.isr.length === 3, 10_000);
     for (const id of [2, 3]) cluster.node(id)?.pause();
     await time.advance(4_000);
@@ -143,7 +146,7 @@ describe('a replica that rejoins after an unclean election', () => {
     cluster.node(2)?.kill();
     for (const id of [3, 4]) cluster.node(id)?.start();
     await time.advance(4_000);
-    await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
+    await run(client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true }));
     await time.runUntil(() => cluster.partitions()[0]?.state.isr.length === 2, 10_000);
     expect(world.reached.get('committed-records-truncated')).toBeUndefined();
     expect(world.reached.get('compacted-log-recopied')).toBe(1);
@@ -167,7 +170,7 @@ describe('a replica that rejoins after an unclean election', () => {
     for (const id of [4, 2]) cluster.node(id)?.kill();
     cluster.node(3)?.start();
     await time.advance(4_000);
-    const elected = client.admin.elect({ topic: 't', partition: 0 }, { unclean: true });
+    const elected = client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true });
     await time.runUntil(() => state()?.leader === 3, 10_000);
     cluster.node(3)?.kill();
     cluster.node(2)?.start();
@@ -220,7 +223,7 @@ describe('an unclean election during a read with an end offset', () => {
     survivor.start();
     await time.advance(2_000);
     const election = { leader: survivor.id, unclean: true };
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, election), 30_000);
+    await time.complete(client.admin.electLeader({ topic: 't', partition: 0 }, election), 30_000);
     let count = 0;
     try {
       for (; (await time.complete(pending, 10_000)).done !== true; count++)
@@ -270,7 +273,10 @@ describe('a consumer that read from a leader epoch unknown to the new leader', (
         next.start();
         await time.advance(2_000);
         const election = { leader: next.id, unclean: true };
-        await time.complete(client.admin.elect({ topic: 't', partition: 0 }, election), 30_000);
+        await time.complete(
+          client.admin.electLeader({ topic: 't', partition: 0 }, election),
+          30_000,
+        );
       };
       await write('shared', 1);
       second.kill();

@@ -30,7 +30,7 @@ describe('wall clocks set a month ahead', () => {
       await world.sleep(30_000);
       jump(-monthMs);
       for (const leader of [2, 4, 1]) {
-        await client.admin.elect({ topic: 't', partition: 0 }, { leader });
+        await client.admin.electLeader({ topic: 't', partition: 0 }, { leader });
         await world.sleep(1_000);
       }
       let records = 0;

@@ -29,14 +29,14 @@ describe('maintenance under load', () => {
       const writer = new SteadyWriter(client, { topic: place.topic });
       await writer.waitForAcks(50);
       const leader = await waitForLeader(client, place, 3);
-      await client.admin.drain(leader);
+      await client.admin.drainBroker(leader);
       await until(
         () => partitionInfo(client, place),
         (info) => info.leader !== undefined && info.leader !== leader,
         'another leader',
       );
-      await client.admin.drain(leader, { undo: true });
-      await client.admin.elect(place, { leader });
+      await client.admin.drainBroker(leader, { undo: true });
+      await client.admin.electLeader(place, { leader });
       await until(
         () => partitionInfo(client, place),
         (info) => info.leader === leader,
@@ -55,7 +55,7 @@ describe('maintenance under load', () => {
       const { replicas } = await partitionInfo(client, place);
       const added = [1, 2, 3, 4].find((node) => !replicas.includes(node)) ?? 0;
       const target = [added, ...replicas.slice(1)];
-      await client.admin.reassign(place, target);
+      await client.admin.reassignPartition(place, target);
       await until(
         () => partitionInfo(client, place),
         (info) => [...info.replicas].join() === target.join() && info.isr.length === 3,

@@ -216,7 +216,7 @@ export async function measureProgress(
     replicas.map((replica) => ({ replica, rows: replica?.progress() ?? [] })),
     deadline,
     ({ rows: [own, ...followers] }) =>
-      Math.max(0, ...followers.map(({ storedEnd }) => (own?.logEnd ?? 0) - storedEnd)),
+      Math.max(0, ...followers.map(({ storedEnd }) => (own?.logEndOffset ?? 0) - storedEnd)),
     async ({ replica, rows }) => ({
       replica,
       rows: replica ? await withLagBytes(replica, rows) : [],

@@ -25,7 +25,7 @@ export interface TopicUsage extends Readonly<TopicTraffic> {
 
 interface LogUsage {
   readonly partition: PartitionNumber;
-  readonly logStart: Offset;
+  readonly logStartOffset: Offset;
   /** Undefined on a follower, and on a new leader until it is current. */
   readonly highWatermark: Offset | undefined;
   /** The size on the local disk. */
@@ -60,7 +60,7 @@ export function usageByTopic(replicas: Iterable<Partition>, traffic: TrafficStat
     topics.set(topicId, topic);
     topic.logs.push({
       partition,
-      logStart: replica.logStartOffset,
+      logStartOffset: replica.logStartOffset,
       highWatermark: replica.isLeader ? replica.latestOffset : undefined,
       sizeBytes: replica.log.bytes,
       remote: remoteUsage(replica),

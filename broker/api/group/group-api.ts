@@ -437,8 +437,8 @@ export function groupPage<Summary extends { readonly group: string }>(
  * A native member can only commit partitions that it holds, so they need no lookup. Kafka's members,
  * whose commits always state an instance ID (if only an empty one), can name any partition.
  */
-function isCheckedByAssignment({ member, instanceId }: CommitOffsetsRequest): boolean {
-  return member !== '' && instanceId === undefined;
+function isCheckedByAssignment({ memberId, instanceId }: CommitOffsetsRequest): boolean {
+  return memberId !== '' && instanceId === undefined;
 }
 
 function lookupError(image: MetadataImage, ref: PartitionRef): ErrorCode | undefined {

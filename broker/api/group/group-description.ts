@@ -40,7 +40,8 @@ export interface GroupRoster extends Omit<GroupSummary, 'members'> {
   readonly members: readonly MemberDescription[];
 }
 
-export interface MemberDescription extends Pick<JoinRequest, 'member' | 'instanceId' | 'clientId'> {
+export interface MemberDescription
+  extends Pick<JoinRequest, 'memberId' | 'instanceId' | 'clientId'> {
   readonly clientHost: string;
   /** A KIP-848 member's epoch. For other members, the group's generation. */
   readonly epoch: number;
@@ -72,10 +73,10 @@ export function groupRoster(
   const { group, generation } = state;
   const assignor = state.classic?.protocol ?? state.assignor;
   const members: MemberDescription[] = Array.from(state.members.values(), (member) => ({
-    member: member.member,
+    memberId: member.memberId,
     instanceId: member.instanceId,
     clientId: member.clientId,
-    clientHost: member.polling?.clientHost ?? shard.remoteHostOf(group, member.member),
+    clientHost: member.polling?.clientHost ?? shard.remoteHostOf(group, member.memberId),
     epoch: member.polling?.isAway ? pollEpochs.away : (member.polling?.epoch ?? generation),
     subscription: member.subscription,
     assigned: groupKeysByTopic(image, member.target),
@@ -84,7 +85,7 @@ export function groupRoster(
   for (const member of state.classicMembers.values()) {
     const assigned = groupKeysByTopic(image, classicPartitions(state, member, image));
     members.push({
-      member: member.member,
+      memberId: member.memberId,
       instanceId: member.instanceId,
       clientId: member.clientId,
       clientHost: member.clientHost,

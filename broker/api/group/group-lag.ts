@@ -22,7 +22,7 @@ import type { HostedPartitions } from '../hosted-partitions.ts';
 /** The measurements are absent if this broker has no current replica, or ran out of time. */
 export interface PartitionLag extends PartitionRef {
   /** The member that holds the partition, or empty. */
-  readonly member: string;
+  readonly memberId: string;
   readonly committedOffset: Offset | undefined;
   readonly highWatermark?: Offset;
   /** Lag is measured up to here, since a consumer cannot read past an open transaction. */
@@ -33,7 +33,7 @@ export interface PartitionLag extends PartitionRef {
   readonly lagMs?: number | undefined;
 }
 
-interface GroupPosition extends Pick<PartitionLag, 'member' | 'committedOffset'> {
+interface GroupPosition extends Pick<PartitionLag, 'memberId' | 'committedOffset'> {
   readonly key: PartitionKey;
 }
 
@@ -52,14 +52,14 @@ export function snapshotPositions(group: GroupState, image: MetadataImage): Grou
     for (let index = 0; index < partitions; index++) keys.add(partitionKey(topicId, index));
   }
   const owners = new Map<PartitionKey, string>();
-  for (const { member, held } of group.members.values())
-    for (const key of held.keys()) owners.set(key, member);
+  for (const { memberId, held } of group.members.values())
+    for (const key of held.keys()) owners.set(key, memberId);
   for (const member of group.classicMembers.values())
-    for (const key of classicPartitions(group, member, image)) owners.set(key, member.member);
+    for (const key of classicPartitions(group, member, image)) owners.set(key, member.memberId);
   return Array.from(keys, (key) => ({
     key,
     committedOffset: group.offsets.get(key)?.offset,
-    member: owners.get(key) ?? '',
+    memberId: owners.get(key) ?? '',
   }));
 }
 
@@ -70,13 +70,13 @@ export async function measureGroupLag(
   partitions: Pick<HostedPartitions, 'replica'>,
   deadline: MeasurementDeadline,
 ): Promise<PartitionLag[]> {
-  const counted = positions.flatMap(({ key, committedOffset, member }) => {
+  const counted = positions.flatMap(({ key, committedOffset, memberId }) => {
     const { topicId, partition } = parsePartitionKey(key);
     const topic = image.topics.get(topicId)?.name;
     // Committed offsets outlive a deleted topic.
     if (topic === undefined) return [];
     return withRecordLag(
-      { topicId, topic, partition, member, committedOffset },
+      { topicId, topic, partition, memberId, committedOffset },
       partitions.replica(topicId, partition),
     );
   });

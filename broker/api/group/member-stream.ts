@@ -52,7 +52,7 @@ export interface MemberStreamOptions extends Pick<MemberConnection, 'clientHost'
 interface Membership {
   readonly shard: GroupShard;
   readonly group: string;
-  readonly member: string;
+  readonly memberId: string;
   /** The latest ownership report. It is retried with each heartbeat until the shard accepts it. */
   pendingReport: OwnedPartitions | undefined;
   /** If set, only the shard may end the stream, because a clean end confirms the leave. */
@@ -94,19 +94,19 @@ export class MemberStream implements StreamSession<MemberRequest> {
     if (request.kind === 'join') return this.#join(request.group, request.join);
     const membership = this.#membership;
     if (membership === undefined) return;
-    const { shard, group, member } = membership;
+    const { shard, group, memberId } = membership;
     switch (request.kind) {
       case 'owned':
         membership.pendingReport = request;
         return this.#reportOwned(membership);
       case 'heartbeat':
         this.#reportOwned(membership);
-        return shard.heartbeat(group, member, () => {
+        return shard.heartbeat(group, memberId, () => {
           if (this.#membership === membership && this.#canSend) this.#send({ kind: 'heartbeat' });
         });
       case 'leave':
         membership.isLeaving = true;
-        return shard.leave(group, member);
+        return shard.leave(group, memberId);
     }
   }
 
@@ -124,15 +124,15 @@ export class MemberStream implements StreamSession<MemberRequest> {
   onClose(): void {
     const membership = this.#membership;
     this.#membership = undefined;
-    membership?.shard.disconnected(membership.group, membership.member, this.#connection);
+    membership?.shard.disconnected(membership.group, membership.memberId, this.#connection);
   }
 
   #join(group: string, request: JoinRequest): void {
     try {
-      const { member, subscription } = request;
+      const { memberId, subscription } = request;
       this.#options.authorize(group, subscription.topics);
-      this.#checkSameMember(group, member);
-      checkClientName('member ID', member, 0);
+      this.#checkSameMember(group, memberId);
+      checkClientName('member ID', memberId, 0);
       checkClientName('instance ID', request.instanceId, 0);
       checkClientName('client ID', request.clientId, 0);
       const shard = this.#options.coordinator.shardFor(group);
@@ -143,17 +143,17 @@ export class MemberStream implements StreamSession<MemberRequest> {
         { ...request, subscription: { ...subscription, topics, subscriber } },
         this.#connection,
       );
-      this.#membership = { shard, group, member, pendingReport: undefined, isLeaving: false };
+      this.#membership = { shard, group, memberId, pendingReport: undefined, isLeaving: false };
     } catch (error) {
       this.#stream.cancel(this.#redirectIfStale(HighwaterError.from(error)));
     }
   }
 
   /** Assignments carry no member ID, so two members on one stream would apply each other's. */
-  #checkSameMember(group: string, member: string): void {
+  #checkSameMember(group: string, memberId: string): void {
     const current = this.#membership;
-    if (current === undefined || (current.group === group && current.member === member)) return;
-    const message = `this stream belongs to member "${current.member}" of group "${current.group}"; open one stream per member`;
+    if (current === undefined || (current.group === group && current.memberId === memberId)) return;
+    const message = `this stream belongs to member "${current.memberId}" of group "${current.group}"; open one stream per member`;
     throw new HighwaterError('INVALID_REQUEST', message);
   }
 
@@ -167,11 +167,11 @@ export class MemberStream implements StreamSession<MemberRequest> {
   }
 
   #reportOwned(membership: Membership): void {
-    const { shard, group, member, pendingReport } = membership;
+    const { shard, group, memberId, pendingReport } = membership;
     if (pendingReport === undefined) return;
     const { generation } = pendingReport;
     const partitions = toPartitionKeys(this.#options.metadata.image, pendingReport.partitions);
-    if (shard.reportOwned(group, { member, generation, partitions }))
+    if (shard.reportOwned(group, { memberId, generation, partitions }))
       membership.pendingReport = undefined;
   }
 

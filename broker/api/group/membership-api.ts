@@ -30,7 +30,7 @@ export interface MembershipApiOptions
 
 /** An empty member ID asks for a new one. */
 export interface ClassicJoinRequest extends Omit<ClassicJoin, 'isNew' | 'clientHost'> {
-  /** Whether the client understands MEMBER_ID_REQUIRED, whose `member` detail is its new ID. */
+  /** Whether the client understands MEMBER_ID_REQUIRED, whose `memberId` detail is its new ID. */
   readonly canRetryWithId: boolean;
 }
 
@@ -40,7 +40,7 @@ export interface PollRequest extends Omit<Poll, 'clientHost' | 'owned' | 'subscr
 }
 
 export interface PollResponse extends Omit<PollResult, 'assigned'> {
-  readonly member: string;
+  readonly memberId: string;
   /** Undefined if the member already has its assignment. */
   readonly assigned: readonly TopicPartitions[] | undefined;
 }
@@ -65,14 +65,14 @@ export class MembershipApi {
     checkClientName('instance ID', request.instanceId, 0);
     checkClientName('protocol type', request.protocolType, 0);
     const clientId = printableClientId(request.clientId);
-    const isNew = request.member === '';
-    const member = isNew
+    const isNew = request.memberId === '';
+    const memberId = isNew
       ? `${request.instanceId || clientId}-${this.#options.random.uuid()}`
-      : request.member;
+      : request.memberId;
     if (isNew && canRetryWithId && request.instanceId === '') {
-      classic.issueId(group, member);
-      throw new HighwaterError('MEMBER_ID_REQUIRED', `join again with member ID "${member}"`, {
-        details: { member },
+      classic.issueId(group, memberId);
+      throw new HighwaterError('MEMBER_ID_REQUIRED', `join again with member ID "${memberId}"`, {
+        details: { memberId },
       });
     }
     const protocols = request.protocols.map(({ name, metadata }) => {
@@ -82,7 +82,7 @@ export class MembershipApi {
     });
     return classic.join(group, {
       ...request,
-      member,
+      memberId,
       isNew,
       clientId,
       protocols,
@@ -120,20 +120,26 @@ export class MembershipApi {
     const shard = this.#shard(context, group);
     for (const name of request.topics ?? [])
       admission.authorize(context, 'describe', { kind: 'topic', name });
-    const member =
-      request.member === '' && request.epoch === pollEpochs.join ? random.uuid() : request.member;
-    checkClientName('member ID', member, 1);
+    const memberId =
+      request.memberId === '' && request.epoch === pollEpochs.join
+        ? random.uuid()
+        : request.memberId;
+    checkClientName('member ID', memberId, 1);
     checkClientName('instance ID', request.instanceId, 0);
     const { assigned, ...result } = await shard.poll(group, {
       ...request,
-      member,
+      memberId,
       clientId: printableClientId(request.clientId),
       clientHost: remoteHostOf(context),
       subscriber: request.pattern ? subscriberOf(context) : undefined,
       topics: request.topics && [...new Set(request.topics)].sort(),
       owned: request.owned && toPartitionKeys(metadata.image, request.owned),
     });
-    return { ...result, member, assigned: assigned && groupKeysByTopic(metadata.image, assigned) };
+    return {
+      ...result,
+      memberId,
+      assigned: assigned && groupKeysByTopic(metadata.image, assigned),
+    };
   }
 
   #authorize(context: RequestContext, group: string): void {

@@ -110,7 +110,7 @@ class ResponseBuilder {
       if (this.#slice.isExhausted) await this.#slice.yield();
       this.#signal.throwIfAborted();
       const header = nextBatch(bytes, at);
-      if (header.kind !== 'batch') return { ...partial, failure: createFailure('DAMAGED_LOG') };
+      if (header.kind !== 'batch') return { ...partial, failure: createFailure('CORRUPT_LOG') };
       const { next, failure } = await this.#addBatch(bytes, header, read, records);
       if (next > Math.max(partial.nextOffset, header.baseOffset)) {
         partial.nextOffset = offset(next);

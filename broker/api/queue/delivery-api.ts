@@ -261,16 +261,16 @@ function validateAcknowledgements(
   isTransactional: boolean,
 ): Acknowledgement[] {
   return acknowledgements.map((ack, index) => {
-    const { firstOffset, lastOffset, disposition, reason = '' } = ack;
+    const { firstOffset, lastOffset, type, reason = '' } = ack;
     if (lastOffset < firstOffset || firstOffset <= (acknowledgements[index - 1]?.lastOffset ?? -1))
       throw new HighwaterError(
         'INVALID_REQUEST',
         `offsets ${firstOffset} to ${lastOffset} are out of order; acknowledgements must ascend without overlap`,
       );
-    if (isTransactional && disposition !== 'accept')
+    if (isTransactional && type !== 'accept')
       throw new HighwaterError(
         'INVALID_REQUEST',
-        `a transaction can only accept records, not ${disposition} them`,
+        `a transaction can only accept records, not ${type} them`,
       );
     return reason.length <= maxReasonLength
       ? ack

@@ -90,7 +90,7 @@ export class QueueMembershipApi {
     const { admission, coordinator, metadata } = this.#options;
     const settings = metadata.image.queues.get(queue)?.settings ?? defaultQueueSettings;
     const assigned = await coordinator.shardFor(queue).share.heartbeat(queue, {
-      member: memberId,
+      memberId,
       clientId: printableClientId(clientId),
       clientHost: remoteHostOf(context),
       sessionTimeoutMs: settings.sessionTimeoutMs,

@@ -40,7 +40,7 @@ import { MemberSessions } from './member-sessions.ts';
 /** A generation as one member sees it. */
 export interface ClassicView extends Omit<ClassicHead, 'phase'> {
   readonly generation: number;
-  readonly member: string;
+  readonly memberId: string;
   /** Whether this generation has its assignment. Only then is `assignment` current. */
   readonly isAssigned: boolean;
   readonly assignment: Buffer;
@@ -84,20 +84,20 @@ export class ClassicGroups {
     this.#host = host;
   }
 
-  /** Lets `member` join later. A client that knows its ID can retry without adding members (KIP-394). */
-  issueId(group: string, member: string): void {
+  /** Lets `memberId` join later. A client that knows its ID can retry without adding members (KIP-394). */
+  issueId(group: string, memberId: string): void {
     this.#host.open(group);
-    this.#issuedIds.add(member);
+    this.#issuedIds.add(memberId);
     const [oldest = ''] = this.#issuedIds;
     if (this.#issuedIds.size > maxIssuedIds) this.#issuedIds.delete(oldest);
   }
 
   /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
   async join(group: string, request: ClassicJoin): Promise<ClassicView> {
-    const { member } = request;
+    const { memberId } = request;
     const state = this.#host.open(group);
     this.#host.checkGroupLimit(group);
-    const isNew = request.isNew || this.#issuedIds.has(member);
+    const isNew = request.isNew || this.#issuedIds.has(memberId);
     const decision = limitShardBytes(
       state,
       decideClassicJoin(state, { ...request, isNew }),
@@ -105,13 +105,13 @@ export class ClassicGroups {
     );
     if (decision.kind === 'rejected') return this.#reject(decision);
     // A member that retries while the log is blocked sends no heartbeats, but is alive.
-    this.touch(group, member);
+    this.touch(group, memberId);
     this.#host.writer.checkWritable();
-    this.#issuedIds.delete(member);
-    if (isNew) this.#host.log('member-joined', state, [member]);
-    this.#sessions.expect(group, member, this.#host.clock.now());
+    this.#issuedIds.delete(memberId);
+    if (isNew) this.#host.log('member-joined', state, [memberId]);
+    this.#sessions.expect(group, memberId, this.#host.clock.now());
     this.#apply(group, decision, instanceFenced);
-    const view = this.#waitOut('joining', group, member);
+    const view = this.#waitOut('joining', group, memberId);
     this.#advance(group);
     return view;
   }
@@ -123,7 +123,7 @@ export class ClassicGroups {
     if (decision.kind === 'rejected') return this.#reject(decision);
     this.#host.writer.checkWritable();
     this.#apply(group, decision);
-    return this.#waitOut('syncing', group, request.member);
+    return this.#waitOut('syncing', group, request.memberId);
   }
 
   /** Extends the member's session. Fails with REBALANCE_IN_PROGRESS if the member must rejoin. */
@@ -131,15 +131,15 @@ export class ClassicGroups {
     const state = this.#host.open(group);
     const rejection = checkClassicSender(state, sender);
     if (rejection !== undefined) return this.#reject(rejection);
-    this.touch(group, sender.member);
+    this.touch(group, sender.memberId);
     if (classicHead(state).phase === 'joining') return this.#reject(rebalanceInProgress);
     return new Promise((resolve, reject) =>
       this.#host.writer.confirmLeadership((error) => (error ? reject(error) : resolve())),
     );
   }
 
-  touch(group: string, member: string): void {
-    this.#sessions.touch(group, member, this.#host.clock.now());
+  touch(group: string, memberId: string): void {
+    this.#sessions.touch(group, memberId, this.#host.clock.now());
   }
 
   /** Removes members of the group. The caller has checked that the log is writable. */
@@ -156,7 +156,7 @@ export class ClassicGroups {
     const { groups, clock, writer } = this.#host;
     // A client cannot heartbeat while its request waits.
     for (const [group, { waiters }] of this.#barriers)
-      for (const member of waiters.keys()) this.touch(group, member);
+      for (const memberId of waiters.keys()) this.touch(group, memberId);
     for (const [group, members] of this.#sessions.expired(groups, clock.now()))
       if (writer.isWritable) this.remove(group, members, 'member-expired');
     for (const [group, { deadlineMs, waiters }] of [...this.#barriers]) {
@@ -171,7 +171,7 @@ export class ClassicGroups {
   onLoaded(): void {
     for (const { group, classicMembers } of this.#host.groups.values()) {
       for (const member of classicMembers.values()) {
-        this.#sessions.expect(group, member.member, this.#host.clock.now());
+        this.#sessions.expect(group, member.memberId, this.#host.clock.now());
         this.#bytes += storedBytes(group, member);
       }
       this.#followPhase(group);
@@ -199,9 +199,9 @@ export class ClassicGroups {
     const waiters = this.#barriers.get(group)?.waiters;
     for (const record of records) {
       if (record.kind !== 'member-removed') continue;
-      this.#sessions.remove(group, record.member);
-      const waiter = waiters?.get(record.member);
-      waiters?.delete(record.member);
+      this.#sessions.remove(group, record.memberId);
+      const waiter = waiters?.get(record.memberId);
+      waiters?.delete(record.memberId);
       if (waiter !== undefined) this.#reject(removal).catch(waiter.reject);
     }
     this.#followPhase(group);
@@ -219,33 +219,33 @@ export class ClassicGroups {
     const earliestEndMs = Math.min(deadlineMs, nowMs + (leader === '' ? initialDelayMs : 0));
     if (phase === 'stable') this.#barriers.delete(group);
     else this.#barriers.set(group, { phase, earliestEndMs, deadlineMs, waiters: new Map() });
-    for (const [member, { resolve, reject }] of previous?.waiters ?? []) {
+    for (const [memberId, { resolve, reject }] of previous?.waiters ?? []) {
       const response =
-        phase === 'joining' ? this.#reject(rebalanceInProgress) : this.#respond(group, member);
+        phase === 'joining' ? this.#reject(rebalanceInProgress) : this.#respond(group, memberId);
       response.then(resolve, reject);
     }
   }
 
   /** Responds to a member as soon as the group is not in `phase`. */
-  #waitOut(phase: Barrier['phase'], group: string, member: string): Promise<ClassicView> {
+  #waitOut(phase: Barrier['phase'], group: string, memberId: string): Promise<ClassicView> {
     const barrier = this.#barriers.get(group);
-    if (barrier?.phase !== phase) return this.#respond(group, member);
-    barrier.waiters.get(member)?.reject(toError(rebalanceInProgress));
-    return new Promise((resolve, reject) => barrier.waiters.set(member, { resolve, reject }));
+    if (barrier?.phase !== phase) return this.#respond(group, memberId);
+    barrier.waiters.get(memberId)?.reject(toError(rebalanceInProgress));
+    return new Promise((resolve, reject) => barrier.waiters.set(memberId, { resolve, reject }));
   }
 
-  async #respond(group: string, member: string): Promise<ClassicView> {
+  async #respond(group: string, memberId: string): Promise<ClassicView> {
     const state = this.#state(group);
     const { phase, ...head } = classicHead(state);
     const view = {
       ...head,
       generation: state.generation,
-      member,
+      memberId,
       isAssigned: phase === 'stable',
-      assignment: state.classicMembers.get(member)?.assignment ?? Buffer.alloc(0),
-      members: member === head.leader ? [...state.classicMembers.values()] : [],
+      assignment: state.classicMembers.get(memberId)?.assignment ?? Buffer.alloc(0),
+      members: memberId === head.leader ? [...state.classicMembers.values()] : [],
     };
-    this.touch(group, member);
+    this.touch(group, memberId);
     await this.#host.committed();
     return view;
   }

@@ -64,7 +64,7 @@ export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
 }
 
 /** Names a member by its ID, its instance ID, or both. */
-export type MemberRef = Pick<Member, 'member' | 'instanceId'>;
+export type MemberRef = Pick<Member, 'memberId' | 'instanceId'>;
 
 export interface GroupShardOptions extends ShardOptions {
   readonly image: () => MetadataImage;
@@ -133,7 +133,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.#checkGroupLimit(group);
     const state = this.state.get(group) ?? emptyGroup(group);
     const { isLeaseHeld } = this.#options.log;
-    const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
+    const isAwaited = (memberId: string) => this.#sessions.isAwaited(group, memberId);
     const deferRebalance = this.#shouldDeferRebalance(group);
     const decision = decideJoin(state, request, this.#catalog(group), {
       deferRebalance,
@@ -144,9 +144,9 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const { records } = decision;
     // Without the lease, even resending an assignment takes a write, and nothing would retry it.
     if (records.length > 0 || !isLeaseHeld) this.writer.checkWritable();
-    this.#sessions.connect(group, request.member, connection, this.#options.clock.now());
-    const existing = state.members.get(request.member);
-    if (existing === undefined) this.#log('member-joined', state, [request.member]);
+    this.#sessions.connect(group, request.memberId, connection, this.#options.clock.now());
+    const existing = state.members.get(request.memberId);
+    if (existing === undefined) this.#log('member-joined', state, [request.memberId]);
     else if (records.length === 0)
       return this.write([], this.#assignmentSender(group, existing, state.generation));
     if (deferRebalance) this.#deferRebalance(state);
@@ -155,7 +155,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
 
   /** Frees the partitions a member has released. Returns false if the caller must retry later. */
   reportOwned(group: string, report: OwnedReport): boolean {
-    this.heartbeat(group, report.member);
+    this.heartbeat(group, report.memberId);
     const state = this.#findIfReady(group);
     if (state === undefined) return true;
     const { records } = decideOwned(state, report);
@@ -165,19 +165,19 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /** Extends a member's session, and calls `respond` once this broker's leadership is confirmed. */
-  heartbeat(group: string, member: string, respond?: () => void): void {
-    this.#sessions.touch(group, member, this.#options.clock.now());
+  heartbeat(group: string, memberId: string, respond?: () => void): void {
+    this.#sessions.touch(group, memberId, this.#options.clock.now());
     if (respond !== undefined) this.writer.confirmLeadership((error) => error ?? respond());
   }
 
   /** Removes a member. Its connection ends only after the commit, when no failover can undo it. */
-  leave(group: string, member: string): void {
+  leave(group: string, memberId: string): void {
     const state = this.#findIfReady(group);
-    if (state?.members.has(member) !== true) return;
-    if (!this.writer.isWritable) return this.#sessions.expireNow(group, member);
-    this.#log('member-left', state, [member]);
-    const connection = this.#sessions.remove(group, member);
-    this.#removeMembers(state, [member], (error) => connection?.end(error));
+    if (state?.members.has(memberId) !== true) return;
+    if (!this.writer.isWritable) return this.#sessions.expireNow(group, memberId);
+    this.#log('member-left', state, [memberId]);
+    const connection = this.#sessions.remove(group, memberId);
+    this.#removeMembers(state, [memberId], (error) => connection?.end(error));
   }
 
   /** Handles a KIP-848 heartbeat, which may join, resubscribe, release partitions or leave. */
@@ -185,7 +185,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const state = this.#open(group);
     const isLeaving =
       poll.epoch === pollEpochs.leave ||
-      (poll.epoch === pollEpochs.away && state.members.get(poll.member)?.instanceId === '');
+      (poll.epoch === pollEpochs.away && state.members.get(poll.memberId)?.instanceId === '');
     const rejection =
       checkPoll(state, poll, this.#catalog(group)) ??
       (isLeaving ? undefined : this.#updatePollingMember(state, poll));
@@ -207,29 +207,29 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       ? state.classicMembers
       : state.members;
     const found = refs.map((ref) =>
-      ref.member === ''
+      ref.memberId === ''
         ? (findStaticMember(all, ref.instanceId) ?? unknownMember)
         : identify(all, ref),
     );
-    const members = found.flatMap((entry) => ('code' in entry ? [] : entry.member));
+    const members = found.flatMap((entry) => ('code' in entry ? [] : entry.memberId));
     if (state.classic !== undefined) this.classic.remove(group, members, 'member-left');
     else if (members.length > 0) {
       this.#log('member-left', state, members);
-      for (const member of members)
-        this.#sessions.remove(group, member)?.end(toError(unknownMember));
+      for (const memberId of members)
+        this.#sessions.remove(group, memberId)?.end(toError(unknownMember));
       this.#removeMembers(state, members);
     }
     await this.writeAndWait([]);
     return found.map((entry) => ('code' in entry ? entry.code : undefined));
   }
 
-  disconnected(group: string, member: string, connection: MemberConnection): void {
-    this.#sessions.disconnect(group, member, connection, this.#options.clock.now());
+  disconnected(group: string, memberId: string, connection: MemberConnection): void {
+    this.#sessions.disconnect(group, memberId, connection, this.#options.clock.now());
   }
 
   /** The IP address that a member connects from. Empty while it is disconnected. */
-  remoteHostOf(group: string, member: string): string {
-    return this.#sessions.connectionOf(group, member)?.clientHost ?? '';
+  remoteHostOf(group: string, memberId: string): string {
+    return this.#sessions.connectionOf(group, memberId)?.clientHost ?? '';
   }
 
   /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
@@ -239,7 +239,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.writer.checkWritable();
     const decision = decideCommit(this.state.get(group) ?? emptyGroup(group), commit);
     if (decision.records.length > 0) this.#checkGroupLimit(group);
-    if (decision.records.length > 0) this.classic.touch(group, commit.member);
+    if (decision.records.length > 0) this.classic.touch(group, commit.memberId);
     await this.writeAndWait(decision.records);
     return decision.errors;
   }
@@ -314,7 +314,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
         'UNKNOWN_MEMBER',
         "the member's session timed out; rejoin the group",
       );
-      for (const member of members) this.#sessions.remove(group, member)?.end(error);
+      for (const memberId of members) this.#sessions.remove(group, memberId)?.end(error);
       this.#removeMembers(state, members);
     }
     this.#runPendingRebalances();
@@ -349,7 +349,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   protected onLoaded(): void {
     const nowMs = this.#options.clock.now();
     for (const { group, members } of this.state.values())
-      for (const member of members.keys()) this.#sessions.expect(group, member, nowMs);
+      for (const memberId of members.keys()) this.#sessions.expect(group, memberId, nowMs);
     this.classic.onLoaded();
     this.share.onLoaded();
     this.topicsChanged();
@@ -368,7 +368,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   #updatePollingMember(state: GroupState, poll: Poll): Rejection | undefined {
     const { group } = state;
     const nowMs = this.#options.clock.now();
-    this.#sessions.touch(group, poll.member, nowMs);
+    this.#sessions.touch(group, poll.memberId, nowMs);
     const request = pollAsJoin(state, poll);
     const deferRebalance = this.#shouldDeferRebalance(group);
     const join = request && decideJoin(state, request, this.#catalog(group), { deferRebalance });
@@ -376,9 +376,9 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     if (join !== undefined && join.records.length > 0) {
       this.#checkGroupLimit(group);
       this.writer.checkWritable();
-      if (!state.members.has(poll.member)) this.#log('member-joined', state, [poll.member]);
+      if (!state.members.has(poll.memberId)) this.#log('member-joined', state, [poll.memberId]);
       if (deferRebalance) this.#deferRebalance(state);
-      this.#sessions.expect(group, poll.member, nowMs);
+      this.#sessions.expect(group, poll.memberId, nowMs);
       this.#apply(group, join.records);
     }
     const { records } = decideProgress(this.state.get(group) ?? state, poll);
@@ -388,13 +388,13 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   #pollResult(group: string, poll: Poll): PollResult {
-    const member = this.state.get(group)?.members.get(poll.member);
+    const member = this.state.get(group)?.members.get(poll.memberId);
     const left = { epoch: poll.epoch, intervalMs: 0, assigned: undefined };
     if (member?.polling === undefined) return left;
     const { epoch, intervalMs, assigned, releaseWithinMs } = pollStatus(member, member.polling);
     const deadlineMs =
       releaseWithinMs === undefined ? undefined : this.#options.clock.now() + releaseWithinMs;
-    this.#sessions.awaitRelease(group, poll.member, deadlineMs);
+    this.#sessions.awaitRelease(group, poll.memberId, deadlineMs);
     if (poll.epoch < pollEpochs.join) return left;
     // A client that has lost a response lists its partitions in its next heartbeat.
     const isKnown = this.#delivered.has(member) && poll.epoch === epoch && poll.owned === undefined;
@@ -442,7 +442,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
         senders.push(this.#assignmentSender(group, record.member, generation));
       // Members that left or timed out have no session by now, so this one was replaced.
       if (record.kind === 'member-removed')
-        this.#sessions.remove(group, record.member)?.end(toError(memberReplaced));
+        this.#sessions.remove(group, record.memberId)?.end(toError(memberReplaced));
     }
     this.write(records, (error) => {
       for (const send of senders) send(error);
@@ -455,9 +455,9 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
    * time a member has a newer connection, it may have lost these partitions.
    */
   #assignmentSender(group: string, member: Member, generation: number): CommitCallback {
-    const connection = this.#sessions.connectionOf(group, member.member);
+    const connection = this.#sessions.connectionOf(group, member.memberId);
     return (error) => {
-      const isCurrent = connection === this.#sessions.connectionOf(group, member.member);
+      const isCurrent = connection === this.#sessions.connectionOf(group, member.memberId);
       // The assignment is built late, because thousands of these callbacks may be waiting.
       if (error === undefined && isCurrent)
         connection?.assign(generation, currentAssignment(member));

@@ -32,8 +32,8 @@ export class MemberSessions {
   readonly #groups = new Map<string, Map<string, MemberSession>>();
   #lastTickMs: number | undefined;
 
-  connect(group: string, member: string, connection: MemberConnection, nowMs: number): void {
-    const session = this.#getOrCreate(group, member, nowMs);
+  connect(group: string, memberId: string, connection: MemberConnection, nowMs: number): void {
+    const session = this.#getOrCreate(group, memberId, nowMs);
     const previous = session.connection;
     session.connection = connection;
     session.lastSeenMs = nowMs;
@@ -48,21 +48,21 @@ export class MemberSessions {
   }
 
   /** Starts a session for a member without a stream: a Kafka member, or one loaded from the log. */
-  expect(group: string, member: string, nowMs: number): void {
-    this.#getOrCreate(group, member, nowMs);
+  expect(group: string, memberId: string, nowMs: number): void {
+    this.#getOrCreate(group, memberId, nowMs);
   }
 
   /**
    * Extends the session, unless the member has left and is just heartbeating until its stream ends.
    */
-  touch(group: string, member: string, nowMs: number): void {
-    const session = this.#groups.get(group)?.get(member);
+  touch(group: string, memberId: string, nowMs: number): void {
+    const session = this.#groups.get(group)?.get(memberId);
     if (session !== undefined && session.lastSeenMs !== expiredMs) session.lastSeenMs = nowMs;
   }
 
   /** Sets the deadline for releasing revoked partitions, unless one is running. Undefined clears it. */
-  awaitRelease(group: string, member: string, deadlineMs: number | undefined): void {
-    const session = this.#groups.get(group)?.get(member);
+  awaitRelease(group: string, memberId: string, deadlineMs: number | undefined): void {
+    const session = this.#groups.get(group)?.get(memberId);
     if (session === undefined) return;
     session.releaseByMs =
       deadlineMs === undefined ? undefined : (session.releaseByMs ?? deadlineMs);
@@ -71,8 +71,8 @@ export class MemberSessions {
   /**
    * Rejects a commit that was delayed on an abandoned connection and overtaken by a later commit.
    */
-  checkInOrder(group: string, { member, sequence }: Commit): void {
-    const session = this.#groups.get(group)?.get(member);
+  checkInOrder(group: string, { memberId, sequence }: Commit): void {
+    const session = this.#groups.get(group)?.get(memberId);
     if (session === undefined || sequence === undefined) return;
     if (sequence < session.sequence) {
       const text = `commit ${sequence} arrived after the member's later commit ${session.sequence} and was discarded`;
@@ -82,34 +82,34 @@ export class MemberSessions {
   }
 
   /** Records that a connection closed. Ignored if the member already has a newer one. */
-  disconnect(group: string, member: string, connection: MemberConnection, nowMs: number): void {
-    const session = this.#groups.get(group)?.get(member);
+  disconnect(group: string, memberId: string, connection: MemberConnection, nowMs: number): void {
+    const session = this.#groups.get(group)?.get(memberId);
     if (session?.connection !== connection) return;
     session.connection = undefined;
     session.disconnectedMs = nowMs;
   }
 
   /** Whether the member has never connected to this coordinator. */
-  isAwaited(group: string, member: string): boolean {
-    const session = this.#groups.get(group)?.get(member);
+  isAwaited(group: string, memberId: string): boolean {
+    const session = this.#groups.get(group)?.get(memberId);
     return session?.connection === undefined && session?.disconnectedMs === undefined;
   }
 
-  connectionOf(group: string, member: string): MemberConnection | undefined {
-    return this.#groups.get(group)?.get(member)?.connection;
+  connectionOf(group: string, memberId: string): MemberConnection | undefined {
+    return this.#groups.get(group)?.get(memberId)?.connection;
   }
 
   /** Makes the session expire at the next check. */
-  expireNow(group: string, member: string): void {
-    const session = this.#groups.get(group)?.get(member);
+  expireNow(group: string, memberId: string): void {
+    const session = this.#groups.get(group)?.get(memberId);
     if (session !== undefined) session.lastSeenMs = expiredMs;
   }
 
   /** Forgets the member and returns its connection, which the caller must end. */
-  remove(group: string, member: string): MemberConnection | undefined {
+  remove(group: string, memberId: string): MemberConnection | undefined {
     const members = this.#groups.get(group);
-    const connection = members?.get(member)?.connection;
-    members?.delete(member);
+    const connection = members?.get(memberId)?.connection;
+    members?.delete(memberId);
     if (members?.size === 0) this.#groups.delete(group);
     return connection;
   }
@@ -135,13 +135,13 @@ export class MemberSessions {
     for (const { connection } of sessions) connection?.end(error);
   }
 
-  #getOrCreate(group: string, member: string, nowMs: number): MemberSession {
+  #getOrCreate(group: string, memberId: string, nowMs: number): MemberSession {
     let members = this.#groups.get(group);
     if (members === undefined) {
       members = new Map();
       this.#groups.set(group, members);
     }
-    let session = members.get(member);
+    let session = members.get(memberId);
     if (session === undefined) {
       session = {
         lastSeenMs: nowMs,
@@ -149,7 +149,7 @@ export class MemberSessions {
         connection: undefined,
         sequence: 0,
       };
-      members.set(member, session);
+      members.set(memberId, session);
     }
     return session;
   }

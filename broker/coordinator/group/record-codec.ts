@@ -49,20 +49,20 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
       return encodeTombstone(['g', record.group]);
     case 'member': {
       const value = memberMessage(record.member);
-      return encodeValue(['m', record.group, record.member.member], { kind: 'member', value });
+      return encodeValue(['m', record.group, record.member.memberId], { kind: 'member', value });
     }
     case 'classic-member':
-      return encodeValue(['m', record.group, record.member.member], {
+      return encodeValue(['m', record.group, record.member.memberId], {
         kind: 'classicMember',
         value: record.member,
       });
     case 'share-member':
-      return encodeValue(['m', record.group, record.member.member], {
+      return encodeValue(['m', record.group, record.member.memberId], {
         kind: 'shareMember',
         value: record.member,
       });
     case 'member-removed':
-      return encodeTombstone(['m', record.group, record.member]);
+      return encodeTombstone(['m', record.group, record.memberId]);
     case 'offset':
       return encodeValue(offsetKey(record), {
         kind: 'offset',
@@ -102,7 +102,7 @@ export function decodeGroupRecord(
     }
     case 'shareMember':
       if (kind !== 'm' || name === undefined) return undefined;
-      return { kind: 'share-member', group, member: { ...body.value, member: name } };
+      return { kind: 'share-member', group, member: { ...body.value, memberId: name } };
     case 'classicMember':
       if (kind !== 'm' || name === undefined) return undefined;
       return { kind: 'classic-member', group, member: toClassicMember(name, body.value) };
@@ -171,7 +171,7 @@ function decodeTombstone([kind, group, name, partition, producer = '']: readonly
   if (group === undefined) return undefined;
   if (kind === 'g') return { kind: 'head-removed', group };
   if (name === undefined) return undefined;
-  if (kind === 'm') return { kind: 'member-removed', group, member: name };
+  if (kind === 'm') return { kind: 'member-removed', group, memberId: name };
   const id = parsePartition(name, partition);
   if (
     kind === 'p' &&
@@ -230,7 +230,7 @@ function memberMessage(member: Member) {
 function toMember(name: string, stored: MemberState): Member {
   const { instanceId, clientId, topics, topicPattern, sessionTimeoutMs } = stored;
   return {
-    member: name,
+    memberId: name,
     instanceId,
     clientId,
     subscription: { topics, pattern: topicPattern, subscriber: stored.subscriber },
@@ -247,12 +247,12 @@ function toMember(name: string, stored: MemberState): Member {
 }
 
 /** Copies the opaque bytes, which would otherwise retain the whole buffer read from the log. */
-function toClassicMember(member: string, stored: ClassicMemberState): ClassicMember {
+function toClassicMember(memberId: string, stored: ClassicMemberState): ClassicMember {
   const protocols = stored.protocols.map(({ name, metadata }) => ({
     name,
     metadata: copyUnpooled(metadata),
   }));
-  return { ...stored, member, protocols, assignment: copyUnpooled(stored.assignment) };
+  return { ...stored, memberId, protocols, assignment: copyUnpooled(stored.assignment) };
 }
 
 function toPartitionKey(id: PartitionKeyMessage): PartitionKey {

@@ -43,9 +43,9 @@ export class ShareGroups {
     heartbeat: ShareHeartbeat,
   ): Promise<AssignedShareMember['assigned']> {
     const host = this.#host;
-    const { member } = heartbeat;
+    const { memberId } = heartbeat;
     const state = host.open(group);
-    this.#sessions.touch(group, member, host.clock.now());
+    this.#sessions.touch(group, memberId, host.clock.now());
     const decision = decideShareHeartbeat(state, heartbeat);
     if (decision.kind === 'rejected') {
       await host.committed();
@@ -54,21 +54,21 @@ export class ShareGroups {
     if (decision.records.length > 0) {
       host.checkGroupLimit(group);
       host.writer.checkWritable();
-      if (!state.shareMembers.has(member)) host.log('member-joined', state, [member]);
-      this.#sessions.expect(group, member, host.clock.now());
+      if (!state.shareMembers.has(memberId)) host.log('member-joined', state, [memberId]);
+      this.#sessions.expect(group, memberId, host.clock.now());
       this.#write(group, decision.records);
     }
-    const assigned = this.#assignment(host.groups.get(group) ?? state, member);
+    const assigned = this.#assignment(host.groups.get(group) ?? state, memberId);
     await host.committed();
     return assigned;
   }
 
   /** Succeeds for an unknown member too, so that it can be retried. */
-  async leave(group: string, member: string): Promise<void> {
+  async leave(group: string, memberId: string): Promise<void> {
     const state = this.#host.open(group);
-    if (state.shareMembers.has(member)) {
+    if (state.shareMembers.has(memberId)) {
       this.#host.writer.checkWritable();
-      this.#remove(state, [member], 'member-left');
+      this.#remove(state, [memberId], 'member-left');
     }
     await this.#host.committed();
   }
@@ -77,7 +77,7 @@ export class ShareGroups {
     const state = this.#host.open(group);
     const members = Array.from(state.shareMembers.values(), (member) => ({
       ...member,
-      assigned: this.#assignment(state, member.member),
+      assigned: this.#assignment(state, member.memberId),
     }));
     await this.#host.committed();
     return members;
@@ -95,22 +95,22 @@ export class ShareGroups {
   /** Restarts every session with its full timeout. */
   onLoaded(): void {
     for (const { group, shareMembers } of this.#host.groups.values())
-      for (const member of shareMembers.keys())
-        this.#sessions.expect(group, member, this.#host.clock.now());
+      for (const memberId of shareMembers.keys())
+        this.#sessions.expect(group, memberId, this.#host.clock.now());
   }
 
   #assignment(
     { group, shareMembers }: GroupState,
-    member: string,
+    memberId: string,
   ): AssignedShareMember['assigned'] {
     const ranks = this.#ranks.get(group) ?? rankSubscribers(shareMembers.values());
     this.#ranks.set(group, ranks);
-    return (shareMembers.get(member)?.topics ?? []).flatMap((name) => {
+    return (shareMembers.get(memberId)?.topics ?? []).flatMap((name) => {
       const topic = topicNamed(this.#image(), name);
       const subscribers = ranks.get(name);
       if (topic === undefined || topic.isInternal || subscribers === undefined) return [];
       const partitions = sharedPartitions(
-        subscribers.get(member) ?? 0,
+        subscribers.get(memberId) ?? 0,
         subscribers.size,
         topic.partitions.size,
       );
@@ -125,10 +125,10 @@ export class ShareGroups {
   ): void {
     const { group } = state;
     this.#host.log(event, state, members);
-    for (const member of members) this.#sessions.remove(group, member);
+    for (const memberId of members) this.#sessions.remove(group, memberId);
     this.#write(
       group,
-      members.map((member) => ({ kind: 'member-removed', group, member })),
+      members.map((memberId) => ({ kind: 'member-removed', group, memberId })),
     );
   }
 

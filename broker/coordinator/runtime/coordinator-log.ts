@@ -125,7 +125,7 @@ function readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): 
     const cursor = openBatch(buffer, batch);
     if ('kind' in cursor)
       throw new HighwaterError(
-        'DAMAGED_LOG',
+        'CORRUPT_LOG',
         `corrupt batch in the coordinator log: ${cursor.reason}`,
       );
     while (cursor.next()) onRecord(cursor);

@@ -379,7 +379,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         name,
       );
     }
-    if (code !== 'DAMAGED_LOG') {
+    if (code !== 'CORRUPT_LOG') {
       const message = 'Reloading the coordinator partition after a failed read or write.';
       return this.#options.logger.warn('coordinator-reloading', message, {
         topic,

@@ -128,12 +128,12 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
   story.observe(`${payments.topic}/0 has no leader: ${waitingFor}`);
 
   story.chapter('An operator previews an unclean election and accepts the loss.');
-  const { candidates } = await client.admin.elect(payments, { unclean: true, dryRun: true });
+  const { candidates } = await client.admin.electLeader(payments, { unclean: true, dryRun: true });
   for (const { node, storedEnd, suspect, reason } of candidates)
     story.observe(
       `highwater cluster elect ${payments.topic}/0 --dry-run: node ${node}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${reason}`,
     );
-  await client.admin.elect(payments, { unclean: true, leader: 1 });
+  await client.admin.electLeader(payments, { unclean: true, leader: 1 });
   await until(
     () => partitionInfo(client, payments),
     ({ leader }) => leader === 1,

@@ -38,11 +38,11 @@ export function registerDeliveryService(router: MethodRouter, { delivery }: Brok
   });
 }
 
-function decodeAcknowledgement({ disposition, ...rest }: wire.Acknowledgement): Acknowledgement {
-  if (disposition === 'unspecified')
+function decodeAcknowledgement({ type, ...rest }: wire.Acknowledgement): Acknowledgement {
+  if (type === 'unspecified')
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `the acknowledgement of offset ${rest.firstOffset} has no disposition`,
+      `the acknowledgement of offset ${rest.firstOffset} has no type`,
     );
-  return { ...rest, disposition };
+  return { ...rest, type };
 }

@@ -22,7 +22,7 @@ export function registerQueueService(
       config,
       members: members.map((entry) => ({
         ...entry,
-        memberId: entry.member,
+        memberId: entry.memberId,
         assigned: encodeAssigned(entry.assigned),
       })),
       partitions: partitions.map((entry) => ({

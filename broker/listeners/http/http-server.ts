@@ -166,8 +166,8 @@ function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Serve
   return server;
 }
 
-function secureContextOptions({ certificate, key, clientCa }: ServerTls) {
-  return { ...tlsServerOptions, cert: certificate, key, ca: clientCa };
+function secureContextOptions({ cert, key, clientCa }: ServerTls) {
+  return { ...tlsServerOptions, cert, key, ca: clientCa };
 }
 
 async function dispatch(

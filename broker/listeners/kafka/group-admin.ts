@@ -173,6 +173,6 @@ function toConsumerGroup(roster: GroupRoster): ConsumerGroup {
 }
 
 /** Kafka prints a host as Java does, with a leading slash. */
-function identityOf({ member, clientId, clientHost }: MemberDescription) {
-  return { memberId: member, clientId, clientHost: `/${clientHost}` };
+function identityOf({ memberId, clientId, clientHost }: MemberDescription) {
+  return { memberId, clientId, clientHost: `/${clientHost}` };
 }

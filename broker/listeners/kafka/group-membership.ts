@@ -28,7 +28,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
     fail: (error, { memberId }) => ({
       ...groupError(error),
       protocolName: '',
-      memberId: error.details['member'] ?? memberId,
+      memberId: error.details['memberId'] ?? memberId,
     }),
     timeoutMs: () => maxRebalanceWaitMs,
   });
@@ -61,13 +61,11 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
   router.register(leaveGroupApi, {
     async handle(context, { groupId, memberId, members }) {
       if (context.version < since.batchedLeave) {
-        const [code] = await membership.remove(context, groupId, [
-          { member: memberId, instanceId: '' },
-        ]);
+        const [code] = await membership.remove(context, groupId, [{ memberId, instanceId: '' }]);
         return { errorCode: groupErrorCode(code) };
       }
       const refs = members.map((entry) => ({
-        member: entry.memberId,
+        memberId: entry.memberId,
         instanceId: entry.groupInstanceId ?? '',
       }));
       const codes = await membership.remove(context, groupId, refs);
@@ -88,7 +86,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
 
 function senderOf(request: RequestOf<typeof heartbeatApi>): ClassicSender {
   return {
-    member: request.memberId,
+    memberId: request.memberId,
     instanceId: request.groupInstanceId ?? '',
     generation: request.generationId,
   };
@@ -101,7 +99,7 @@ async function joinGroup(
 ): Promise<ResponseOf<typeof joinGroupApi>> {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocolType, protocols } = request;
   const view = await membership.join(context, request.groupId, {
-    member: request.memberId,
+    memberId: request.memberId,
     instanceId: request.groupInstanceId ?? '',
     clientId: context.clientId,
     sessionTimeoutMs,
@@ -114,15 +112,15 @@ async function joinGroup(
     generationId: view.generation,
     protocolType,
     protocolName: view.protocol,
-    memberId: view.member,
+    memberId: view.memberId,
   };
   // A restarted static leader must not compute an assignment, since nobody would fetch it
   // (KIP-814). An older client can only be stopped by naming another leader.
-  const skipAssignment = view.isAssigned && view.leader === view.member;
+  const skipAssignment = view.isAssigned && view.leader === view.memberId;
   if (skipAssignment && context.version < since.skipAssignment)
     return { ...response, leader: `former-${view.leader}` };
   const members = view.members.map((member) => ({
-    memberId: member.member,
+    memberId: member.memberId,
     groupInstanceId: member.instanceId || null,
     metadata: protocolMetadata(member, view.protocol),
   }));
@@ -134,21 +132,25 @@ async function consumerHeartbeat(
   context: KafkaContext,
   request: RequestOf<typeof consumerGroupHeartbeatApi>,
 ): Promise<ResponseOf<typeof consumerGroupHeartbeatApi>> {
-  const { member, epoch, intervalMs, assigned } = await membership.poll(context, request.groupId, {
-    member: request.memberId,
-    instanceId: request.instanceId ?? '',
-    epoch: request.memberEpoch,
-    clientId: context.clientId,
-    rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? undefined : request.rebalanceTimeoutMs,
-    topics: request.subscribedTopicNames ?? undefined,
-    pattern: request.subscribedTopicRegex ?? undefined,
-    assignor: request.serverAssignor ?? undefined,
-    owned: request.topicPartitions?.map(({ topicId, partitions }) =>
-      toTopicPartitions(toTopicRef('', topicId), partitions),
-    ),
-  });
+  const { memberId, epoch, intervalMs, assigned } = await membership.poll(
+    context,
+    request.groupId,
+    {
+      memberId: request.memberId,
+      instanceId: request.instanceId ?? '',
+      epoch: request.memberEpoch,
+      clientId: context.clientId,
+      rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? undefined : request.rebalanceTimeoutMs,
+      topics: request.subscribedTopicNames ?? undefined,
+      pattern: request.subscribedTopicRegex ?? undefined,
+      assignor: request.serverAssignor ?? undefined,
+      owned: request.topicPartitions?.map(({ topicId, partitions }) =>
+        toTopicPartitions(toTopicRef('', topicId), partitions),
+      ),
+    },
+  );
   return {
-    memberId: member,
+    memberId,
     memberEpoch: epoch,
     heartbeatIntervalMs: intervalMs,
     assignment: assigned && { topicPartitions: assigned },

@@ -52,7 +52,7 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
       commitTopics(request.topics, (offsets) =>
         groups.commitOffsets(context, {
           group: request.groupId,
-          member: request.memberId,
+          memberId: request.memberId,
           instanceId: request.groupInstanceId ?? '',
           generation: request.generationIdOrMemberEpoch,
           offsets,

@@ -125,7 +125,7 @@ async function commitInTransaction(
 ): Promise<CommitResult[]> {
   const results = await groups.commitOffsets(context, {
     group: request.groupId,
-    member: request.memberId,
+    memberId: request.memberId,
     instanceId: request.groupInstanceId ?? '',
     generation: request.generationId,
     transaction: {

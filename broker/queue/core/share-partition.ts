@@ -401,8 +401,8 @@ export class SharePartition {
         : Status.ready;
   }
 
-  #apply(row: Row, { disposition, reason, delayMs }: Acknowledgement): void {
-    switch (disposition) {
+  #apply(row: Row, { type, reason, delayMs }: Acknowledgement): void {
+    switch (type) {
       case 'accept':
         return this.#accept(row);
       case 'release':

@@ -42,7 +42,7 @@ function checkProduce(
   if (leader.transfer !== undefined) return 'LEADER_NOT_AVAILABLE';
   if (lacksLease(state, acks)) return 'LEASE_LOST';
   if (mayBeReplaced(leader) && mayAckAlone(state, acks)) return 'LEADER_NOT_AVAILABLE';
-  if (acks === 'semi-sync' && settings?.semiSyncReplicas === 0) return 'SEMI_SYNC_OFF';
+  if (acks === 'semi-sync' && settings?.semiSyncReplicas === 0) return 'SEMI_SYNC_DISABLED';
   if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';
   if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.end) {
     return 'OFFSET_MISMATCH';
@@ -105,7 +105,7 @@ function checkAcksReachable(
   if (lacksLease(state, acks)) return 'LEASE_LOST';
   if (mayBeReplaced(leader) && mayAckAlone(state, acks)) return 'LEADER_NOT_AVAILABLE';
   const k = state.metadata?.settings.semiSyncReplicas;
-  if (acks === 'semi-sync' && k === 0) return 'SEMI_SYNC_OFF';
+  if (acks === 'semi-sync' && k === 0) return 'SEMI_SYNC_DISABLED';
   // The batch has already waited once. Waiting again would stall its producer's other partitions.
   if (
     acks === 'semi-sync' &&

@@ -40,7 +40,7 @@ export type ReadVerdict =
   | { readonly kind: 'wait'; readonly isBehind: boolean }
   | {
       readonly kind: 'rejected';
-      readonly code: 'OFFSET_OUT_OF_RANGE' | 'DAMAGED_LOG' | 'DISK_FULL' | 'SHUTTING_DOWN';
+      readonly code: 'OFFSET_OUT_OF_RANGE' | 'CORRUPT_LOG' | 'DISK_FULL' | 'SHUTTING_DOWN';
     }
   | { readonly kind: 'position-lost'; readonly divergedAt: Offset };
 
@@ -49,7 +49,7 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
   if (role.kind === 'stopped') {
     if (role.reason === 'log-failed' && role.isDiskFull)
       return { kind: 'rejected', code: 'DISK_FULL' };
-    return { kind: 'rejected', code: role.reason === 'stop' ? 'SHUTTING_DOWN' : 'DAMAGED_LOG' };
+    return { kind: 'rejected', code: role.reason === 'stop' ? 'SHUTTING_DOWN' : 'CORRUPT_LOG' };
   }
   const lost =
     divergedAt(state, request.position) ??

@@ -3,7 +3,7 @@
  * until the log is unloaded.
  *
  * At most one load runs at a time, because loading trims files. A load that fails with an I/O error
- * is retried by the next caller, except that a failed sync is fatal (rule B5.2). A DAMAGED_LOG
+ * is retried by the next caller, except that a failed sync is fatal (rule B5.2). A CORRUPT_LOG
  * failure is remembered until a truncation repairs the files.
  */
 
@@ -173,7 +173,7 @@ export class LogFiles {
       this.#segments = await SegmentSet.load(context, files, recoveryPoint);
     } catch (error) {
       // Set the active flag so that the next startup recovers this log.
-      if (HighwaterError.from(error).code === 'DAMAGED_LOG')
+      if (HighwaterError.from(error).code === 'CORRUPT_LOG')
         await store.commit(new LogChanges().markActive(key));
       throw error;
     }
@@ -200,9 +200,9 @@ export class LogFiles {
   }
 }
 
-/** A `catch` handler that swallows DAMAGED_LOG and rethrows anything else. */
+/** A `catch` handler that swallows CORRUPT_LOG and rethrows anything else. */
 export function ignoreDamagedLog(error: unknown): undefined {
-  if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
+  if (HighwaterError.from(error).code !== 'CORRUPT_LOG') throw error;
 }
 
 /** Whether the file of a loaded, non-empty segment has disappeared. */

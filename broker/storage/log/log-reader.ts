@@ -1,6 +1,6 @@
 /**
  * Reads whole batches from segment files. Every returned batch is verified first, and corruption
- * fails the read with DAMAGED_LOG (rule B5.4).
+ * fails the read with CORRUPT_LOG (rule B5.4).
  *
  * The reader remembers where recent reads ended, so a sequential consumer needs no index lookup and
  * gets read-ahead.

@@ -69,7 +69,7 @@ export type AppendResult =
 
 /** A write failed, and the accepted batches at or above `logEndOffset` were discarded. */
 export interface LogFailure {
-  readonly code: Extract<ErrorCode, 'DISK_FULL' | 'STORAGE_ERROR' | 'DAMAGED_LOG'>;
+  readonly code: Extract<ErrorCode, 'DISK_FULL' | 'STORAGE_ERROR' | 'CORRUPT_LOG'>;
   readonly logEndOffset: Offset;
   readonly cause: unknown;
 }
@@ -725,7 +725,7 @@ export class PartitionLog {
     if (this.#generation !== generation || this.#isClosed) return;
     // The files do not match the metadata. A truncation fixes that, or recovery at the next
     // startup.
-    if (code === 'DAMAGED_LOG') return this.#markActive();
+    if (code === 'CORRUPT_LOG') return this.#markActive();
     // Nothing is flushed after a fatal error, so resuming would count unflushed bytes as stored.
     if (code === 'STORAGE_ERROR') return;
     await this.#writer.exclusive(async () => {
@@ -1133,6 +1133,6 @@ function outOfRange(from: Offset, { logStartOffset, logEndOffset }: PartitionLog
 
 function failureCode(error: unknown): LogFailure['code'] {
   if (error instanceof FileSystemError && error.isFull) return 'DISK_FULL';
-  if (error instanceof HighwaterError && error.code === 'DAMAGED_LOG') return 'DAMAGED_LOG';
+  if (error instanceof HighwaterError && error.code === 'CORRUPT_LOG') return 'CORRUPT_LOG';
   return 'STORAGE_ERROR';
 }

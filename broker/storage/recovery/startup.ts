@@ -130,7 +130,7 @@ async function findLogsWithoutFolder(
   );
   if (gone.length === 0) return missing;
   throw new HighwaterError(
-    'DAMAGED_LOG',
+    'CORRUPT_LOG',
     `${path}/logs is empty, but ${gone.length} logs had records there. Restore it or mount its disk. ` +
       'If the data is lost, move this data directory away and start with an empty one.',
     { details: { path, logs: gone.length } },

@@ -51,7 +51,7 @@ export async function openIndexStore(
   try {
     return await open();
   } catch (error) {
-    if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
+    if (HighwaterError.from(error).code !== 'CORRUPT_LOG') throw error;
     await keyValue.wipe(path);
     return open();
   }

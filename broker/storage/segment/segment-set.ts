@@ -332,7 +332,7 @@ function emptySegment(context: SegmentContext, baseOffset: Offset): ActiveSegmen
 
 function shortFileError(path: string, end: LogPosition, bytes: number): HighwaterError {
   return new HighwaterError(
-    'DAMAGED_LOG',
+    'CORRUPT_LOG',
     `${path} has only ${bytes} bytes, but ${end.position} were stored; the file was truncated or deleted`,
     { details: { path, bytes, stored: end.position } },
   );

@@ -192,5 +192,5 @@ export function corruptionError(
   reason: string,
 ): HighwaterError {
   const message = `segment ${path} is corrupt at byte ${position}: ${reason}`;
-  return new HighwaterError('DAMAGED_LOG', message, { details: { path, position } });
+  return new HighwaterError('CORRUPT_LOG', message, { details: { path, position } });
 }

@@ -50,7 +50,7 @@ export class InProcessControl implements ClusterControl {
   nodes(): readonly ControlledNode[] {
     return this.#http.map((_, index) => {
       const condition = this.#conditionOf(index + 1);
-      return { id: index + 1, condition, offers: availableActions(condition, true) };
+      return { id: index + 1, condition, actions: availableActions(condition, true) };
     });
   }
 
@@ -134,7 +134,7 @@ export class ProcessControl implements ClusterControl {
       return {
         id: node.id,
         condition,
-        offers: availableActions(condition, this.#network !== undefined),
+        actions: availableActions(condition, this.#network !== undefined),
       };
     });
   }

@@ -43,14 +43,14 @@ export function planReplicationFactor(
         sharing(a) - sharing(b) || inRack(a) - inRack(b) || load(a) - load(b);
       const bySync = (a: number, b: number): number =>
         Number(isr.includes(a)) - Number(isr.includes(b));
-      const isGrowing = to.length < factor;
+      const isAddingReplicas = to.length < factor;
       while (to.length !== factor) {
-        const [chosen] = isGrowing
+        const [chosen] = isAddingReplicas
           ? serving.filter((node) => mayHostReplica(byId, to, node)).sort(byUsage)
           : to.filter((node) => node !== leader).sort((a, b) => bySync(a, b) || byUsage(b, a));
         if (chosen === undefined) break;
-        to = isGrowing ? [...to, chosen] : to.filter((node) => node !== chosen);
-        loads.set(chosen, load(chosen) + (isGrowing ? 1 : -1));
+        to = isAddingReplicas ? [...to, chosen] : to.filter((node) => node !== chosen);
+        loads.set(chosen, load(chosen) + (isAddingReplicas ? 1 : -1));
       }
       return { partition, from: replicas, to };
     });

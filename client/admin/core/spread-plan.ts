@@ -20,7 +20,7 @@ export interface PlannedMove {
 }
 
 /** A broker's load before and after a {@link SpreadPlan}. */
-export interface BrokerShare {
+export interface BrokerBalance {
   /** Node ID. */
   readonly node: NodeId;
   /** False if the broker is fenced, drained or being removed. It then receives nothing. */
@@ -40,7 +40,7 @@ export interface SpreadPlan {
   /** The reassignments to start. Those that copy data come first. */
   readonly moves: readonly PlannedMove[];
   /** The effect on each broker. */
-  readonly brokers: readonly BrokerShare[];
+  readonly brokers: readonly BrokerBalance[];
   /** Moves that are needed but impossible without a leader. Filled only when `moves` is empty. */
   readonly leaderless: readonly PlannedMove[];
 }

@@ -73,15 +73,15 @@ export const aclRevokeCommand: Command = {
   options: [
     ...ruleOptions,
     roleOption,
-    { name: 'denial', description: 'Undo "acl deny" instead of "acl grant".' },
+    { name: 'deny', description: 'Undo "acl deny" instead of "acl grant".' },
     ...clusterOptions,
   ],
   examples: [
     "highwater acl revoke shop write --topic 'shop.*'",
-    'highwater acl revoke shop all --topic shop.wages --denial',
+    'highwater acl revoke shop all --topic shop.wages --deny',
   ],
   run(context) {
-    const remove = aclArguments(context, context.has('denial') ? 'deny' : 'allow');
+    const remove = aclArguments(context, context.has('deny') ? 'deny' : 'allow');
     return withClient(context, async ({ admin }) => {
       const removed = await admin.acls.alter({ remove }, { signal: context.signal });
       context.output.result(`Removed ${plural(removed, 'ACL')}.`, { removed });

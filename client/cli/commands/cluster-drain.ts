@@ -1,6 +1,6 @@
 /** `highwater cluster drain`: transfers all partition leaderships away from a broker. */
 
-import type { DrainProgress, LeavingProgress } from '../../admin/reassignments.ts';
+import type { DecommissionProgress, DrainProgress } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
 import { nodeArgument } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes } from '../command.ts';
@@ -22,17 +22,17 @@ export const clusterDrainCommand: Command = {
     withClient(context, async (client) => {
       const node = nodeArgument(context);
       const { signal } = context;
-      const { leadersLeft, withoutSuccessor, isLeaving } = context.has('undo')
-        ? { ...(await client.admin.drain(node, { signal, undo: true })), isLeaving: false }
+      const { leadersLeft, blockedLeaderships, isRequested } = context.has('undo')
+        ? { ...(await client.admin.drainBroker(node, { signal, undo: true })), isRequested: false }
         : await drainAndWait(client, node, context);
       const state =
         leadersLeft === 0 ? 'is drained and leads no partitions' : 'is not fully drained';
-      context.output.result(`Node ${node} ${isLeaving ? state : 'is no longer being drained'}.`, {
+      context.output.result(`Node ${node} ${isRequested ? state : 'is no longer being drained'}.`, {
         node,
         leadersLeft,
       });
       if (context.has('undo')) return exitCodes.ok;
-      if (!isLeaving) {
+      if (!isRequested) {
         context.output.note(
           `The drain was cancelled by another client. Node ${node} can lead again.`,
         );
@@ -42,7 +42,7 @@ export const clusterDrainCommand: Command = {
       context.output.note(
         `Node ${node} still leads, or may be re-elected for, these partitions because no other in-sync replica can take over:`,
       );
-      for (const { topic, partition, replicas, isr } of withoutSuccessor)
+      for (const { topic, partition, replicas, isr } of blockedLeaderships)
         context.output.note(
           `  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ISR ${isr.join(', ')}`,
         );
@@ -51,7 +51,7 @@ export const clusterDrainCommand: Command = {
     }),
 };
 
-type Drain = DrainProgress & Pick<LeavingProgress, 'isLeaving'>;
+type Drain = DrainProgress & Pick<DecommissionProgress, 'isRequested'>;
 
 /** Starts the drain and waits until it completes, is blocked or is cancelled. */
 async function drainAndWait(
@@ -66,11 +66,11 @@ async function drainAndWait(
     // Request the drain only once. Repeating it would override another operator's --undo.
     progress =
       progress === undefined
-        ? { ...(await admin.drain(node, { signal })), isLeaving: true }
-        : await admin.leaving(node, { signal });
-    const { leadersLeft, withoutSuccessor, isLeaving } = progress;
-    if (!isLeaving) return 0;
-    blockedPolls = withoutSuccessor.length < leadersLeft ? 0 : blockedPolls + 1;
+        ? { ...(await admin.drainBroker(node, { signal })), isRequested: true }
+        : await admin.decommissionProgress(node, { signal });
+    const { leadersLeft, blockedLeaderships, isRequested } = progress;
+    if (!isRequested) return 0;
+    blockedPolls = blockedLeaderships.length < leadersLeft ? 0 : blockedPolls + 1;
     return blockedPolls > maxBlockedPolls ? 0 : leadersLeft;
   };
   try {
@@ -84,5 +84,5 @@ async function drainAndWait(
     if (progress !== undefined) context.output.note(hint);
     throw caught;
   }
-  return progress ?? { leadersLeft: 0, withoutSuccessor: [], isLeaving: true };
+  return progress ?? { leadersLeft: 0, blockedLeaderships: [], isRequested: true };
 }

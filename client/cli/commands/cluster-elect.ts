@@ -24,7 +24,14 @@ import type { Output } from '../output.ts';
 const transferTimeoutMs = 10_000;
 const leaderPollMs = 100;
 const maxConcurrentElections = 32;
-const candidateColumns = ['node', 'verifiedEpoch', 'storedEnd', 'minRecordsLost', 'suspect', 'why'];
+const candidateColumns = [
+  'node',
+  'verifiedEpoch',
+  'storedEnd',
+  'minRecordsLost',
+  'suspect',
+  'reason',
+] as const;
 
 export const clusterElectCommand: Command = {
   positionals: ['[topic/partition]'],
@@ -74,7 +81,7 @@ async function electPartition(client: Client, context: CommandContext): Promise<
   const before = await describePartition(client, target, context);
   checkElection(context, target, before, leader);
   const expected = lostNodes && before?.replicas.filter((id) => !lostNodes.includes(id));
-  const { candidates, blockedReason } = await client.admin.elect(target, {
+  const { candidates, blockedReason } = await client.admin.electLeader(target, {
     unclean: context.has('unclean'),
     dryRun: context.has('dry-run'),
     expectedCandidates: expected ?? [],
@@ -296,7 +303,7 @@ async function electInTopic(
   const { signal } = context;
   const attempt = async (state: PartitionInfo): Promise<Attempt> => {
     const target = { topic, partition: state.partition };
-    const { candidates } = await admin.elect(target, { dryRun: true, signal });
+    const { candidates } = await admin.electLeader(target, { dryRun: true, signal });
     const responded = candidates.map(({ node }) => node);
     // Keep a --without node that did respond. If the list ended up empty, the controller would wait
     // for every running replica.
@@ -308,7 +315,11 @@ async function electInTopic(
     if (context.has('dry-run') || awaited.length > 0 || candidates.length === 0) return preview;
     try {
       // The response has no candidates if the partition got a leader in the meantime.
-      const election = await admin.elect(target, { unclean: true, expectedCandidates, signal });
+      const election = await admin.electLeader(target, {
+        unclean: true,
+        expectedCandidates,
+        signal,
+      });
       return { ...preview, ...election, isElected: election.candidates.length > 0 };
     } catch (caught) {
       if (HighwaterError.from(caught).details['unresponsive'] === undefined) throw caught;

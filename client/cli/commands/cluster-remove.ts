@@ -2,8 +2,8 @@
 
 import { nodeList } from '../../admin/blockers.ts';
 import {
+  type DecommissionProgress,
   isBlocked,
-  type LeavingProgress,
   type RemovalProgress,
 } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
@@ -27,12 +27,16 @@ export const clusterRemoveCommand: Command = {
     withClient(context, async (client) => {
       const node = nodeArgument(context);
       const { output } = context;
-      const { replicasLeft, kept, isLeaving } = await removeAndWait(client, node, context);
+      const { replicasLeft, blockedReplicas, isRequested } = await removeAndWait(
+        client,
+        node,
+        context,
+      );
       output.result(`Node ${node} has ${plural(replicasLeft, 'replica')} left.`, {
         node,
         replicasLeft,
       });
-      if (!isLeaving) {
+      if (!isRequested) {
         output.note(
           `The removal was cancelled by another client. Node ${node} keeps its remaining replicas.`,
         );
@@ -40,7 +44,7 @@ export const clusterRemoveCommand: Command = {
       }
       if (replicasLeft === 0) return exitCodes.ok;
       output.note(`These replicas cannot be moved off node ${node}:`);
-      for (const { topic, partition, replicas, waitsFor, blockedReason } of kept) {
+      for (const { topic, partition, replicas, waitsFor, blockedReason } of blockedReplicas) {
         const fenced = waitsFor.length === 0 ? [] : [`is waiting for fenced ${nodeList(waitsFor)}`];
         const reason =
           fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
@@ -51,7 +55,7 @@ export const clusterRemoveCommand: Command = {
     }),
 };
 
-type Removal = RemovalProgress & Pick<LeavingProgress, 'isLeaving'>;
+type Removal = RemovalProgress & Pick<DecommissionProgress, 'isRequested'>;
 
 /** Starts the removal and waits until it completes, is blocked or is cancelled. */
 async function removeAndWait(
@@ -68,17 +72,17 @@ async function removeAndWait(
     // Request the removal only once. Repeating it would override another operator's cancellation.
     progress =
       progress === undefined
-        ? { ...(await client.admin.remove(node, { signal })), isLeaving: true }
-        : await client.admin.leaving(node, { signal });
-    const { replicasLeft, kept, isLeaving } = progress;
-    if (!isLeaving) return 0;
+        ? { ...(await client.admin.removeBroker(node, { signal })), isRequested: true }
+        : await client.admin.decommissionProgress(node, { signal });
+    const { replicasLeft, blockedReplicas, isRequested } = progress;
+    if (!isRequested) return 0;
     const isStuck =
-      replicasLeft === before && kept.length > 0 && !(await isCopying(client, signal));
+      replicasLeft === before && blockedReplicas.length > 0 && !(await isCopying(client, signal));
     blockedPolls = isStuck ? blockedPolls + 1 : 0;
     idlePolls = replicasLeft === before ? idlePolls + 1 : 0;
     const isIdle = idlePolls > 0 && idlePolls % maxIdlePolls === 0;
     if (isIdle && (await isOnlyDrained(client, node, signal))) {
-      progress = { ...progress, isLeaving: false };
+      progress = { ...progress, isRequested: false };
       return 0;
     }
     if (idlePolls === maxIdlePolls) await reportSlowReassignments(client, context);
@@ -95,7 +99,7 @@ async function removeAndWait(
     reportRemovalContinues(context, node);
     throw caught;
   }
-  return progress ?? { replicasLeft: 0, kept: [], isLeaving: true };
+  return progress ?? { replicasLeft: 0, blockedReplicas: [], isRequested: true };
 }
 
 /**
@@ -116,7 +120,7 @@ async function isOnlyDrained(
  * the remaining replicas may look movable and yet never start.
  */
 async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> {
-  const reassignments = await client.admin.reassignments({ signal });
+  const reassignments = await client.admin.listReassignments({ signal });
   return !reassignments.every(isBlocked);
 }
 
@@ -129,7 +133,7 @@ async function reportSlowReassignments(
   { output, signal }: CommandContext,
 ): Promise<void> {
   // This is only a diagnostic, so errors must not fail the command.
-  const reassignments = await admin.reassignments({ signal }).catch(() => []);
+  const reassignments = await admin.listReassignments({ signal }).catch(() => []);
   const copying = reassignments
     .filter((reassignment) => !isBlocked(reassignment))
     .slice(0, maxListed);

@@ -42,7 +42,9 @@ export const clusterDescribeCommand: Command = {
         });
       } else output.value(cluster);
       output.print('');
-      const machine = brokers.some((broker) => broker.machine !== undefined) ? ['machine'] : [];
+      const machine = brokers.some((broker) => broker.machine !== undefined)
+        ? (['machine'] as const)
+        : [];
       output.rows(
         ['node', 'address', 'rack', ...machine, 'state', 'leaders', 'replicas'],
         brokers.map((broker) => ({ ...broker, state: isKnown ? broker.state : 'unknown' })),
@@ -88,7 +90,7 @@ export const clusterReassignCommand: Command = {
           'specify either the target nodes (preferred leader first) or --cancel',
         );
       const replicas = nodes === undefined ? [] : parseNodeList(nodes, 'nodes');
-      await client.admin.reassign(target, replicas, { signal: context.signal });
+      await client.admin.reassignPartition(target, replicas, { signal: context.signal });
       const outcome = nodes === undefined ? 'cancelled' : 'started';
       context.output.print(`${target.topic}/${target.partition}: reassignment ${outcome}`);
       return exitCodes.ok;
@@ -154,8 +156,8 @@ export const clusterEventsCommand: Command = {
         ...(kind === undefined ? {} : { kind }),
         ...(subject === undefined ? {} : { subject }),
       });
-      for await (const { details, wallMs, ...event } of events) {
-        const time = new Date(wallMs).toISOString();
+      for await (const { details, timestampMs, ...event } of events) {
+        const time = new Date(timestampMs).toISOString();
         if (output.isJson) output.value({ time, ...event, details: Object.entries(details) });
         else output.print(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
       }

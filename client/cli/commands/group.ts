@@ -15,7 +15,7 @@ import {
   UsageError,
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import { plural, type Row } from '../output.ts';
+import { plural } from '../output.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
@@ -60,12 +60,21 @@ export const groupDescribeCommand: Command = {
       );
       if (context.has('members'))
         context.output.rows(
-          ['member', 'instance', 'client', 'host', 'held', 'target'],
+          ['memberId', 'instanceId', 'clientId', 'clientHost', 'owned', 'assigned'],
           memberRows(group),
         );
       else
         context.output.rows(
-          ['topic', 'partition', 'committed', 'watermark', 'lag', 'lagBytes', 'lagMs', 'member'],
+          [
+            'topic',
+            'partition',
+            'committed',
+            'highWatermark',
+            'lag',
+            'lagBytes',
+            'lagMs',
+            'memberId',
+          ],
           lagRows(group),
         );
       return exitCodes.ok;
@@ -185,26 +194,26 @@ async function totalLags(
   return lags;
 }
 
-function memberRows({ members }: GroupInfo): Row[] {
-  return members.map(({ member, instanceId, clientId, clientHost, held, target }) => ({
-    member,
+function memberRows({ members }: GroupInfo) {
+  return members.map(({ memberId, instanceId, clientId, clientHost, owned, assigned }) => ({
+    memberId,
     instanceId,
-    client: clientId,
-    host: clientHost,
-    held: held.join(' '),
-    target: target.join(' '),
+    clientId,
+    clientHost,
+    owned: owned.join(' '),
+    assigned: assigned.join(' '),
   }));
 }
 
-function lagRows({ partitions }: GroupInfo): Row[] {
+function lagRows({ partitions }: GroupInfo) {
   return partitions.map((info) => ({
     topic: info.topic,
     partition: info.partition,
     committed: info.committed,
-    watermark: info.highWatermark,
+    highWatermark: info.highWatermark,
     lag: info.lagRecords,
     lagBytes: info.lagBytes,
     lagMs: info.lagMs === undefined ? undefined : Math.round(info.lagMs),
-    member: info.member,
+    memberId: info.memberId,
   }));
 }

@@ -16,9 +16,9 @@ import {
   UsageError,
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import { plural, type Row } from '../output.ts';
+import { plural } from '../output.ts';
 
-const claimColumns = ['token', 'value', 'client', 'principal', 'ttlMs', 'since'];
+const claimColumns = ['token', 'value', 'clientId', 'principal', 'ttlMs', 'since'] as const;
 /** EX_TEMPFAIL, so that scripts can tell a busy lock from a failed command. */
 const busyExitCode = 75;
 
@@ -243,11 +243,11 @@ function claimRow({
   principal,
   ttlMs,
   sinceMs,
-}: LockClaimInfo & { readonly token?: bigint }): Row {
+}: LockClaimInfo & { readonly token?: bigint }) {
   return {
     token,
     value,
-    client: clientId,
+    clientId,
     principal,
     ttlMs,
     since: new Date(sinceMs).toISOString(),

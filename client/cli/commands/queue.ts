@@ -162,17 +162,21 @@ export const queueDescribeCommand: Command = {
       const { settings, workers, partitions } = await admin.describeQueue(name, { signal });
       output.print(`Queue "${name}" has ${plural(workers.length, 'worker')}.`);
       if (context.has('settings')) {
-        const { backoff, start, ...rest } = settings;
-        const from = typeof start === 'string' ? start : `-${start.agoMs}ms`;
-        output.value({ ...rest, backoffMs: backoff.minMs, maxBackoffMs: backoff.maxMs, from });
+        const { backoff, from, ...rest } = settings;
+        output.value({
+          ...rest,
+          backoffMs: backoff.minMs,
+          maxBackoffMs: backoff.maxMs,
+          from: typeof from === 'string' ? from : `-${from.agoMs}ms`,
+        });
       }
       if (context.has('workers'))
         output.rows(
-          ['member', 'client', 'host', 'assigned'],
-          workers.map(({ member, clientId, clientHost, assigned }) => ({
-            member,
-            client: clientId,
-            host: clientHost,
+          ['memberId', 'clientId', 'clientHost', 'assigned'],
+          workers.map(({ memberId, clientId, clientHost, assigned }) => ({
+            memberId,
+            clientId,
+            clientHost,
             assigned,
           })),
         );
@@ -273,7 +277,7 @@ function parseConfig(context: CommandContext): QueueConfig {
   };
 }
 
-function summaryRow(info: QueueInfo): Row {
+function summaryRow(info: QueueInfo) {
   return {
     queue: info.name,
     topics: [...new Set(info.partitions.map(({ topic }) => topic))],

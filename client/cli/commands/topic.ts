@@ -11,7 +11,7 @@ import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import { plural, type Row } from '../output.ts';
+import { plural } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
 import { parseSettingChanges, parseSettings, resetSettingOption } from '../settings.ts';
@@ -140,9 +140,11 @@ export const topicDescribeCommand: Command = {
           'isr',
           'elr',
           'start',
-          'watermark',
+          'highWatermark',
           'bytes',
-          ...(stats?.remoteBytes === undefined ? [] : ['localStart', 'uploadedEnd', 'remoteBytes']),
+          ...(stats?.remoteBytes === undefined
+            ? []
+            : (['localStart', 'uploadedEnd', 'remoteBytes'] as const)),
           'waitingFor',
         ],
         partitionRows(topic, stats?.partitions ?? []),
@@ -285,7 +287,7 @@ async function changeReplicationFactor(
   );
   try {
     // During a reassignment, a partition lists both its old and its new replicas.
-    const isReassigning = (await client.admin.reassignments({ signal })).some(
+    const isReassigning = (await client.admin.listReassignments({ signal })).some(
       (move) => move.topic === topic,
     );
     if (isReassigning && (await runner.execute([], context)) === 'blocked') return exitCodes.failed;
@@ -352,7 +354,7 @@ async function listTopics(
   }
 }
 
-function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]): Row[] {
+function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]) {
   return topic.partitions.map((info) => ({
     partition: info.partition,
     leader: info.leader,
@@ -360,8 +362,8 @@ function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]): Row[
     replicas: info.replicas,
     isr: info.isr,
     elr: info.elr,
-    start: stats[info.partition]?.logStart,
-    watermark: stats[info.partition]?.highWatermark,
+    start: stats[info.partition]?.logStartOffset,
+    highWatermark: stats[info.partition]?.highWatermark,
     bytes: stats[info.partition]?.sizeBytes,
     localStart: stats[info.partition]?.remote?.localStart,
     uploadedEnd: stats[info.partition]?.remote?.uploadedEnd,

@@ -2,7 +2,6 @@
 import type { TransactionSummary } from '../../admin/transaction-admin.ts';
 import { type Command, exitCodes } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import type { Row } from '../output.ts';
 
 export const transactionListCommand: Command = {
   options: [
@@ -72,7 +71,7 @@ function summaryRow({
   timeoutMs,
   producerId,
   producerEpoch,
-}: TransactionSummary): Row {
+}: TransactionSummary) {
   const since = startedAtMs === undefined ? undefined : new Date(startedAtMs).toISOString();
   return { transactionalId, state, since, timeoutMs, producerId, producerEpoch };
 }

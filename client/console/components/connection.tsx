@@ -59,7 +59,7 @@ export function ConnectionBanner() {
   const { feed, cluster } = store;
   if (feed.kind === 'lost' && store.isFeedLost)
     return feed.status === 401 ? null : <LostFeed {...feed} />;
-  if (store.isHealthKnown || cluster.wallMs === 0) return null;
+  if (store.isHealthKnown || cluster.timestampMs === 0) return null;
   return (
     <p class="banner">
       Node {cluster.node} has lost contact with the controllers. The quorum may be lost. Leaders,

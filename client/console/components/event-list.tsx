@@ -25,7 +25,7 @@ export function EventList({
   return (
     <ol class="events" aria-label="Events, newest first">
       {groupEvents(events, maxGroups).map((group) => (
-        <EventItem key={`${group.last.wallMs}/${group.last.sequence}`} {...group} />
+        <EventItem key={`${group.last.timestampMs}/${group.last.sequence}`} {...group} />
       ))}
     </ol>
   );
@@ -41,7 +41,7 @@ function EventItem({ last, count, subjects }: EventGroup) {
     <li class={`event event-${tone}`} data-kind={last.kind}>
       <details>
         <summary>
-          <time class="event-time">{formatTime(last.wallMs, Date.now())}</time>
+          <time class="event-time">{formatTime(last.timestampMs, Date.now())}</time>
           <span class="event-sign" aria-hidden="true">
             {icons[tone]}
           </span>

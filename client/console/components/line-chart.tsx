@@ -15,7 +15,9 @@ interface ChartProps<Sample> {
 
 const height = 150;
 
-export function LineChart<Sample extends { readonly wallMs: number }>(props: ChartProps<Sample>) {
+export function LineChart<Sample extends { readonly timestampMs: number }>(
+  props: ChartProps<Sample>,
+) {
   const { title, samples, lines, format } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot | undefined>(undefined);
@@ -39,7 +41,7 @@ export function LineChart<Sample extends { readonly wallMs: number }>(props: Cha
     const columns = Object.values(lines).map((read) =>
       samples.map((sample) => read(sample) ?? null),
     );
-    plot.current?.setData([samples.map(({ wallMs }) => wallMs / 1_000), ...columns]);
+    plot.current?.setData([samples.map(({ timestampMs }) => timestampMs / 1_000), ...columns]);
   }, [last]);
   return (
     <figure class="panel figure">

@@ -36,7 +36,7 @@ export function NodeCards() {
 function NodeCard({ node }: { readonly node: NodeRow }) {
   const { id, stats } = node;
   const { isBusy, error, run } = useTask();
-  const offers = store.controls.nodes.find((other) => other.id === id)?.offers ?? [];
+  const actions = store.controls.nodes.find((other) => other.id === id)?.actions ?? [];
   return (
     <li class="card" data-node={id}>
       <div class="card-head">
@@ -53,7 +53,7 @@ function NodeCard({ node }: { readonly node: NodeRow }) {
           ` · ${formatBytes(stats.residentBytes)} · loop ${formatDuration(stats.loopDelayUs / 1_000)}`}
       </p>
       <div class="buttons">
-        {offers.map((action) => {
+        {actions.map((action) => {
           const [label, title] = actionLabels[action];
           return (
             <button

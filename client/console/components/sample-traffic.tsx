@@ -99,7 +99,7 @@ function chooseTargets(topic: string) {
 /** The first action offered for a faulty node is the one that undoes its fault. */
 function recoverNodes(): Promise<unknown> {
   return Promise.all(
-    store.controls.nodes.flatMap(({ id, condition, offers: [undo] }) =>
+    store.controls.nodes.flatMap(({ id, condition, actions: [undo] }) =>
       condition === 'running' || undo === undefined ? [] : [controlNode(id, undo)],
     ),
   );

@@ -33,7 +33,7 @@ export interface ClusterState {
   /** The node that serves the feed, or 0 before the first hello. */
   node: number;
   clusterId: string;
-  wallMs: number;
+  timestampMs: number;
   revision: number;
   isStale: boolean;
   controller: number | null;
@@ -56,7 +56,7 @@ export function emptyState(): ClusterState {
   return {
     node: 0,
     clusterId: '',
-    wallMs: 0,
+    timestampMs: 0,
     revision: 0,
     isStale: false,
     controller: null,
@@ -90,8 +90,8 @@ export function applyMessage(state: ClusterState, message: FeedMessage): void {
 }
 
 function applyRows(state: ClusterState, message: StateMessage): void {
-  const { wallMs, revision, isStale, controller, term, nodes } = message;
-  Object.assign(state, { wallMs, revision, isStale, controller, term, nodes });
+  const { timestampMs, revision, isStale, controller, term, nodes } = message;
+  Object.assign(state, { timestampMs, revision, isStale, controller, term, nodes });
   let hasSetChanged = message.isFull || message.deletedTopics.length > 0;
   if (message.isFull) {
     state.topics.clear();
@@ -158,6 +158,6 @@ function byRevision(a: EventRow, b: EventRow): number {
   return a.revision - b.revision || a.sequence - b.sequence;
 }
 
-function eventKey({ wallMs, sequence, kind, subject }: EventRow): string {
-  return `${wallMs}/${sequence}/${kind}/${subject}`;
+function eventKey({ timestampMs, sequence, kind, subject }: EventRow): string {
+  return `${timestampMs}/${sequence}/${kind}/${subject}`;
 }

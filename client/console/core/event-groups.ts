@@ -45,7 +45,7 @@ export function groupEvents(events: readonly EventRow[], maxGroups: number): Eve
 }
 
 function areClose(a: EventRow, b: EventRow): boolean {
-  return Math.abs(a.wallMs - b.wallMs) < groupWindowMs;
+  return Math.abs(a.timestampMs - b.timestampMs) < groupWindowMs;
 }
 
 /** Classifies an event by its kind, and an ISR change by whether the ISR grew. */

@@ -10,7 +10,7 @@ export interface LeadershipPeriod {
 
 /** Distances from the log end, in records. */
 export interface LagSample {
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly watermarkBehind: number;
   /** Lag of each node's stored end. */
   readonly storedBehind: ReadonlyMap<number, number>;
@@ -21,9 +21,9 @@ export interface PartitionHistory {
   readonly lag: Map<string, LagSample[]>;
   /** The offset range last drawn for each partition, as a width. */
   readonly scales: Map<string, number>;
-  /** This and `wallMs` are copied from the last recorded state. */
+  /** This and `timestampMs` are copied from the last recorded state. */
   partitionSetVersion: number;
-  wallMs: number;
+  timestampMs: number;
 }
 
 export const historyMs = 120_000;
@@ -37,7 +37,7 @@ export function createHistory(): PartitionHistory {
     lag: new Map(),
     scales: new Map(),
     partitionSetVersion: 0,
-    wallMs: 0,
+    timestampMs: 0,
   };
 }
 
@@ -48,16 +48,16 @@ export function recordHistory(
   focusedKey: string | undefined,
 ): void {
   if (history.partitionSetVersion !== state.partitionSetVersion) pruneDeleted(history, state);
-  if (state.wallMs < history.wallMs) {
+  if (state.timestampMs < history.timestampMs) {
     // The node's clock went backwards. Samples from the future would not expire.
     history.periods.clear();
     history.lag.clear();
   }
-  history.wallMs = state.wallMs;
+  history.timestampMs = state.timestampMs;
   for (const view of state.ordered) {
-    recordPeriod(history, view, state.wallMs);
+    recordPeriod(history, view, state.timestampMs);
     if (state.ordered.length <= maxSampledPartitions || view.key === focusedKey)
-      recordLag(history, view, state.wallMs);
+      recordLag(history, view, state.timestampMs);
   }
 }
 
@@ -74,19 +74,23 @@ function pruneDeleted(
     for (const key of map.keys()) if (!present.has(key)) map.delete(key);
 }
 
-function recordPeriod({ periods }: PartitionHistory, view: PartitionView, wallMs: number): void {
+function recordPeriod(
+  { periods }: PartitionHistory,
+  view: PartitionView,
+  timestampMs: number,
+): void {
   const { leader, isr } = view.row;
   const known = periods.get(view.key);
   const last = known?.at(-1);
   if (last !== undefined && last.leader === leader && sameMembers(last.isr, isr)) return;
-  if (known === undefined) periods.set(view.key, [{ fromMs: wallMs, leader, isr }]);
+  if (known === undefined) periods.set(view.key, [{ fromMs: timestampMs, leader, isr }]);
   else {
-    known.push({ fromMs: wallMs, leader, isr });
+    known.push({ fromMs: timestampMs, leader, isr });
     known.splice(0, Math.max(0, known.length - maxPeriods));
   }
 }
 
-function recordLag({ lag }: PartitionHistory, view: PartitionView, wallMs: number): void {
+function recordLag({ lag }: PartitionHistory, view: PartitionView, timestampMs: number): void {
   // Ignore the retained offsets of former replicas.
   const replicas = [...view.replicas].filter(([node]) => view.row.replicas.includes(node));
   let end = 0;
@@ -100,8 +104,8 @@ function recordLag({ lag }: PartitionHistory, view: PartitionView, wallMs: numbe
   );
   const samples = lag.get(view.key) ?? [];
   lag.set(view.key, samples);
-  samples.push({ wallMs, watermarkBehind: end - watermark, storedBehind });
-  const expiredCount = samples.findIndex((sample) => sample.wallMs > wallMs - historyMs);
+  samples.push({ timestampMs, watermarkBehind: end - watermark, storedBehind });
+  const expiredCount = samples.findIndex((sample) => sample.timestampMs > timestampMs - historyMs);
   if (expiredCount > 0) samples.splice(0, expiredCount);
 }
 

@@ -7,7 +7,7 @@ import type { NodeRow, NodeStats } from '../../../proto/console/messages.ts';
 
 export interface RateSample {
   /** Wall clock of the serving node, milliseconds. */
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly writtenBytesPerSecond: number;
   readonly writtenRecordsPerSecond: number;
   readonly readBytesPerSecond: number;
@@ -33,14 +33,18 @@ export function createRateMeter(): RateMeter {
 }
 
 /** Records the current counters. Returns whether a sample was added. */
-export function sampleRates(meter: RateMeter, nodes: readonly NodeRow[], wallMs: number): boolean {
-  const elapsed = wallMs - meter.lastWallMs;
+export function sampleRates(
+  meter: RateMeter,
+  nodes: readonly NodeRow[],
+  timestampMs: number,
+): boolean {
+  const elapsed = timestampMs - meter.lastWallMs;
   // If the node's clock went backwards, drop the samples that now lie in the future.
   const hasClockRewound = elapsed < 0;
   if (hasClockRewound) meter.samples = [];
   else if (elapsed < sampleMs) return false;
   const isFirst = meter.lastWallMs === 0 || hasClockRewound || elapsed > 10_000;
-  meter.lastWallMs = wallMs;
+  meter.lastWallMs = timestampMs;
   const sum = { bytes: 0, records: 0, read: 0, counts: [] as number[] };
   for (const { id, stats, statsAgeMs } of nodes) {
     if (stats === null || statsAgeMs === null || statsAgeMs > maxStatsAgeMs) {
@@ -61,7 +65,7 @@ export function sampleRates(meter: RateMeter, nodes: readonly NodeRow[], wallMs:
   if (isFirst) return false;
   const seconds = elapsed / 1_000;
   meter.samples.push({
-    wallMs,
+    timestampMs,
     writtenBytesPerSecond: sum.bytes / seconds,
     writtenRecordsPerSecond: sum.records / seconds,
     readBytesPerSecond: sum.read / seconds,

@@ -14,12 +14,12 @@ export class StreamDelay {
   #minDelayMs = Number.POSITIVE_INFINITY;
 
   /**
-   * Records a message received at `wallMs`. Returns true if reconnecting would give fresher data.
+   * Records a message received at `timestampMs`. Returns true if reconnecting would give fresher data.
    */
-  isBehind(message: FeedMessage, wallMs: number): boolean {
+  isBehind(message: FeedMessage, timestampMs: number): boolean {
     // Ignore the snapshot and events, which would take just as long on a new connection.
     if (message.kind !== 'state' || message.isFull) return false;
-    const delayMs = wallMs - message.wallMs;
+    const delayMs = timestampMs - message.timestampMs;
     this.#minDelayMs = Math.min(this.#minDelayMs, delayMs);
     return delayMs - this.#minDelayMs > maxLagMs;
   }

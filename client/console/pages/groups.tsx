@@ -37,8 +37,8 @@ const groupColumns: readonly Column<GroupView>[] = [
 const memberColumns: readonly Column<GroupView['members'][number]>[] = [
   { title: 'Client ID', cell: ({ clientId }) => clientId || '–' },
   { title: 'Host', cell: ({ clientHost }) => clientHost || '–' },
-  { title: 'Member', cell: ({ member }) => <code>{member}</code> },
-  { title: 'Partitions', cell: ({ held }) => <p class="prose">{abbreviate(held)}</p> },
+  { title: 'Member', cell: ({ memberId }) => <code>{memberId}</code> },
+  { title: 'Partitions', cell: ({ owned }) => <p class="prose">{abbreviate(owned)}</p> },
 ];
 
 const offsetColumns: readonly Column<GroupView['partitions'][number]>[] = [
@@ -50,7 +50,10 @@ const offsetColumns: readonly Column<GroupView['partitions'][number]>[] = [
       </a>
     ),
   },
-  { title: 'Member', cell: ({ member }) => (member === '' ? 'unassigned' : <code>{member}</code>) },
+  {
+    title: 'Member',
+    cell: ({ memberId }) => (memberId === '' ? 'unassigned' : <code>{memberId}</code>),
+  },
   numberColumn('Committed', (row) => row.committed),
   numberColumn('High watermark', (row) => row.highWatermark),
   numberColumn('Lag', (row) => row.lagRecords),
@@ -101,12 +104,12 @@ export function GroupsPage() {
 export function GroupPage({ group }: { readonly group: string }) {
   const resource = useResource<GroupView>(withQuery('/api/group', { group }));
   const { data, reload } = resource;
-  const [samples, setSamples] = useState<{ wallMs: number; lag: number | undefined }[]>([]);
+  const [samples, setSamples] = useState<{ timestampMs: number; lag: number | undefined }[]>([]);
   useEffect(() => {
     if (data === undefined && samples.length === 0) return;
     setSamples((old) => [
       ...old.slice(-maxLagSamples),
-      { wallMs: Date.now(), lag: data && totalLag(data) },
+      { timestampMs: Date.now(), lag: data && totalLag(data) },
     ]);
   }, [data]);
   return (
@@ -143,7 +146,7 @@ export function GroupPage({ group }: { readonly group: string }) {
               <DataTable
                 columns={memberColumns}
                 rows={members}
-                rowKey={({ member }) => member}
+                rowKey={({ memberId }) => memberId}
                 empty="No consumer is running."
               />
             </Panel>

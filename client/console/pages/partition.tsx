@@ -127,10 +127,10 @@ function LabelledBars({ view }: Props) {
 
 /** Each replica has a lane: thick while it led, thin while it was in the ISR, otherwise dotted. */
 function LeadershipHistory({ view }: Props) {
-  const { wallMs } = store.cluster;
+  const { timestampMs } = store.cluster;
   const periods = store.history.periods.get(view.key) ?? [];
-  const shownMs = windowMs(wallMs - (periods[0]?.fromMs ?? wallMs));
-  const position = (ms: number): number => Math.max(0, 1 - (wallMs - ms) / shownMs);
+  const shownMs = windowMs(timestampMs - (periods[0]?.fromMs ?? timestampMs));
+  const position = (ms: number): number => Math.max(0, 1 - (timestampMs - ms) / shownMs);
   const leaders = periods
     .map(({ leader }) => leader ?? 'none')
     .filter((node, index, all) => node !== all[index - 1]);
@@ -149,7 +149,10 @@ function LeadershipHistory({ view }: Props) {
               <i
                 key={fromMs}
                 class={`band band-${leader === node ? 'leads' : isr.includes(node) ? 'in-sync' : 'out'}`}
-                style={spanStyle(position(fromMs), position(periods[index + 1]?.fromMs ?? wallMs))}
+                style={spanStyle(
+                  position(fromMs),
+                  position(periods[index + 1]?.fromMs ?? timestampMs),
+                )}
               />
             ))}
           </div>

@@ -41,7 +41,7 @@ const partitionColumns: readonly Column<QueueView['partitions'][number]>[] = [
 ];
 
 const workerColumns: readonly Column<QueueView['workers'][number]>[] = [
-  { title: 'Worker', cell: ({ member }) => <code>{member}</code> },
+  { title: 'Worker', cell: ({ memberId }) => <code>{memberId}</code> },
   { title: 'Client ID', cell: ({ clientId }) => clientId || '–' },
   { title: 'Host', cell: ({ clientHost }) => clientHost },
   numberColumn('Partitions', ({ assigned }) => assigned.length),
@@ -131,7 +131,7 @@ export function QueuePage({ name }: { readonly name: string }) {
               <DataTable
                 columns={workerColumns}
                 rows={queue.workers}
-                rowKey={({ member }) => member}
+                rowKey={({ memberId }) => memberId}
                 empty="No worker is running."
               />
             </Panel>

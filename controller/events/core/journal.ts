@@ -11,7 +11,7 @@ export interface JournalEvent extends EventDraft {
   /** Consecutive, starting at 1. */
   readonly sequence: number;
   /** The wall-clock time on the node that recorded the event. For display only. */
-  readonly wallMs: number;
+  readonly timestampMs: number;
   /** The revision of the event's change. Never decreases from one event to the next. */
   readonly revision: Revision;
 }
@@ -55,7 +55,7 @@ export class Journal {
   }
 
   /** Writes the events of one committed change. */
-  append(drafts: readonly EventDraft[], at: { wallMs: number; revision: Revision }): void {
+  append(drafts: readonly EventDraft[], at: { timestampMs: number; revision: Revision }): void {
     const before = this.#events.at(-1)?.revision ?? at.revision;
     const stamp = { ...at, revision: before > at.revision ? before : at.revision };
     for (const draft of drafts) {

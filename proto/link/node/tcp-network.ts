@@ -27,11 +27,11 @@ import { readDirectly, TcpWire } from './tcp-wire.ts';
 /** A node's TLS identity and trusted CA, in PEM format. */
 export interface LinkCredentials {
   readonly key: string | Buffer;
-  readonly certificate: string | Buffer;
+  readonly cert: string | Buffer;
   /** The CA that signs the certificates of the cluster's nodes. */
   readonly ca: string | Buffer;
   /** The name to verify in peer certificates. Defaults to the dialled host. */
-  readonly serverName?: string;
+  readonly servername?: string;
 }
 
 export interface TcpNetworkOptions {
@@ -220,12 +220,12 @@ function createLookup(lookups: DnsResolver): net.LookupFunction {
 function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions & {
   readonly rejectUnauthorized: true;
 } {
-  const { key, certificate, ca } = credentials;
-  return { key, cert: certificate, ca, ...tlsServerOptions, rejectUnauthorized: true };
+  const { key, cert, ca } = credentials;
+  return { key, cert, ca, ...tlsServerOptions, rejectUnauthorized: true };
 }
 
 /** SNI does not allow IP addresses. The certificate's name is verified either way. */
 function sniOptions(credentials: LinkCredentials, host: string): { readonly servername?: string } {
-  const name = credentials.serverName ?? host;
+  const name = credentials.servername ?? host;
   return isIpAddress(name) ? {} : { servername: name };
 }

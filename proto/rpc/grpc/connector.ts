@@ -36,11 +36,11 @@ export interface ClientTls {
   /** CA certificates for verifying the server. Defaults to Node's trusted CAs. */
   readonly ca?: string | Buffer | undefined;
   /** The client's certificate chain, for mutual TLS. */
-  readonly certificate?: string | Buffer | undefined;
-  /** The private key of `certificate`. */
+  readonly cert?: string | Buffer | undefined;
+  /** The private key of `cert`. */
   readonly key?: string | Buffer | undefined;
   /** The name to expect in the server's certificate. Defaults to the host being dialled. */
-  readonly serverName?: string | undefined;
+  readonly servername?: string | undefined;
 }
 
 export interface GrpcConnectorOptions {
@@ -139,7 +139,7 @@ export class GrpcConnector implements RpcConnector {
       'grpc.max_reconnect_backoff_ms': maxReconnectMs,
       // A restarted broker may have a new address. By default, grpc-js re-resolves only every 30 s.
       'grpc.dns_min_time_between_resolutions_ms': maxReconnectMs,
-      ...(tls?.serverName === undefined ? {} : { 'grpc.ssl_target_name_override': tls.serverName }),
+      ...(tls?.servername === undefined ? {} : { 'grpc.ssl_target_name_override': tls.servername }),
     };
   }
 }
@@ -150,17 +150,17 @@ const minReconnectMs = 50;
 const maxReconnectMs = 1000;
 
 export function isSameTls(a: ClientTls, b: ClientTls): boolean {
-  const fields = ['ca', 'certificate', 'key', 'serverName'] as const;
+  const fields = ['ca', 'cert', 'key', 'servername'] as const;
   return a === b || fields.every((field) => String(a[field]) === String(b[field]));
 }
 
 /** Throws INVALID_CONFIG if the PEM data is invalid or the key does not match the certificate. */
-export function createChannelCredentials({ ca, key, certificate }: ClientTls): ChannelCredentials {
+export function createChannelCredentials({ ca, key, cert }: ClientTls): ChannelCredentials {
   const toBuffer = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {
     if (ca !== undefined) validateCaCertificate(ca);
-    return ChannelCredentials.createSsl(toBuffer(ca), toBuffer(key), toBuffer(certificate));
+    return ChannelCredentials.createSsl(toBuffer(ca), toBuffer(key), toBuffer(cert));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `invalid tls option: ${String(cause)}`, { cause });
   }

@@ -17,7 +17,7 @@ import { HighwaterError } from '../../model/errors.ts';
 const magic = 0xbeefc0de;
 const metaPageBytes = 160;
 
-/** Throws DAMAGED_LOG if the file would crash LMDB. A missing or empty file is valid. */
+/** Throws CORRUPT_LOG if the file would crash LMDB. A missing or empty file is valid. */
 export function checkDataFile(path: string): void {
   if (!existsSync(path)) return;
   const descriptor = openSync(path, 'r');
@@ -29,7 +29,7 @@ export function checkDataFile(path: string): void {
   } finally {
     closeSync(descriptor);
   }
-  throw new HighwaterError('DAMAGED_LOG', `LMDB file ${path} is truncated or corrupt`);
+  throw new HighwaterError('CORRUPT_LOG', `LMDB file ${path} is truncated or corrupt`);
 }
 
 function isIntact(descriptor: number, size: number): boolean {

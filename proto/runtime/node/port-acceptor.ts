@@ -206,6 +206,6 @@ function isMutual(tls: ServerTls | undefined): boolean {
   return tls?.clientCa !== undefined;
 }
 
-function toSecureContextOptions({ certificate, key, clientCa }: ServerTls) {
-  return { ...tlsServerOptions, cert: certificate, key, ca: clientCa };
+function toSecureContextOptions({ cert, key, clientCa }: ServerTls) {
+  return { ...tlsServerOptions, cert, key, ca: clientCa };
 }

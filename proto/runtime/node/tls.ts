@@ -4,7 +4,7 @@ import { constants, X509Certificate } from 'node:crypto';
 /** TLS settings of a server, as PEM data. */
 export interface ServerTls {
   /** Certificate chain, leaf first. */
-  readonly certificate: Buffer;
+  readonly cert: Buffer;
   readonly key: Buffer;
   /** Enables mutual TLS: every client must present a certificate signed by one of these CAs. */
   readonly clientCa?: Buffer;
@@ -39,8 +39,8 @@ export const tlsServerOptions = {
  * Formats the subject of a verified certificate, e.g. `CN=alice,O=example`. Commas in values are
  * escaped; otherwise, control of one attribute would be enough to impersonate any subject.
  */
-export function formatSubject(certificate: PresentedCertificate | undefined): string | undefined {
-  const subject = certificate?.subject;
+export function formatSubject(cert: PresentedCertificate | undefined): string | undefined {
+  const subject = cert?.subject;
   if (subject === undefined) return undefined;
   return Object.entries(subject)
     .flatMap(([key, value]) => [value].flat().map((item) => `${key}=${escapeValue(String(item))}`))

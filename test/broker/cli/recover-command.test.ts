@@ -48,7 +48,7 @@ describe('highwater cluster recover', () => {
   it('reports that the meta store of the node has been lost', async () => {
     await rm(join(data, 'meta'), { recursive: true });
     expect((await recover()).err).toContain('is not the data directory');
-    await expect(startSingleNode(data)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(startSingleNode(data)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     expect((await recover('--accept-loss')).err).toContain("this controller's Raft state");
   });
 });

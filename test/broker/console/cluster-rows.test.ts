@@ -29,7 +29,15 @@ const report: ReadTelemetryResponse = {
 
 function sampleOf(image: MetadataImage): ClusterSample {
   const telemetry = () => ({ receivedAt: image.revision, report });
-  return { image, wallMs: 0, nowMs: 0, isStale: false, controller: undefined, term: 1, telemetry };
+  return {
+    image,
+    timestampMs: 0,
+    nowMs: 0,
+    isStale: false,
+    controller: undefined,
+    term: 1,
+    telemetry,
+  };
 }
 
 /** Counts Map iteration steps during `work`. */

@@ -32,7 +32,7 @@ beforeEach(() => {
 function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
   const event = (at: number) => ({
     sequence: from + 1,
-    wallMs: 0,
+    timestampMs: 0,
     kind: 'leader-elected',
     subject: `orders/${at}`,
     reason: 'leader-lost',
@@ -67,8 +67,8 @@ describe('web console event feed', () => {
       );
     });
     expect(follower.take()).toMatchObject([
-      { kind: 'quorum-lost', wallMs: 2_000 },
-      { kind: 'quorum-restored', wallMs: 4_000 },
+      { kind: 'quorum-lost', timestampMs: 2_000 },
+      { kind: 'quorum-restored', timestampMs: 4_000 },
     ]);
   });
 

@@ -5,7 +5,7 @@ import { quantile } from '../../../broker/demo/recording.ts';
 function event(details: Record<string, string>, kind = 'leader-elected') {
   return {
     sequence: 1,
-    wallMs: 0,
+    timestampMs: 0,
     kind,
     subject: 'orders/0',
     reason: 'leader-lost',

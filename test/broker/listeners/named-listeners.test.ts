@@ -99,7 +99,7 @@ describe('named listeners', () => {
   });
 
   it('require a client certificate with mtls', async () => {
-    const tls = { ca, certificate: pem('node.pem'), key: pem('node.key') };
+    const tls = { ca, cert: pem('node.pem'), key: pem('node.key') };
     await using hw = await open('mutual', { tls, ...superUser });
     await hw.producer().send({ topic: 'wages', value: 'paid' });
     const signIn = KafkaTestClient.connect(addressOf('mutual'), { ca }).then((kafka) =>

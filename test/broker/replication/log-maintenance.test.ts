@@ -218,7 +218,7 @@ describe('LogMaintenance', () => {
     for (let attempt = 0; attempt < 3; attempt++) {
       const range = { maxBytes: 1_000, below: offset(10) };
       const reading = Promise.resolve(drivers[0]?.log.borrow(offset(at), range));
-      await expect(world.run(reading)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+      await expect(world.run(reading)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       await world.settle(6_000);
       expect(damages).toMatchObject([{ at, reason: 'checksum mismatch' }]);
     }

@@ -109,7 +109,7 @@ describe('ReplicaLog.truncate', () => {
     const next = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(2) };
     driver.step({ kind: 'metadata', metadata: metadata(next) });
     await world.settle(1_000);
-    expect(failures).toMatchObject([{ code: 'DAMAGED_LOG', logEndOffset: 10 }]);
+    expect(failures).toMatchObject([{ code: 'CORRUPT_LOG', logEndOffset: 10 }]);
     expect(driver.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     // The log accepts appends, so the health check will reopen the replica.
     expect(driver.log.checkAppend(100)).toBeUndefined();

@@ -426,7 +426,7 @@ describe('ReplicaManager on a full disk', () => {
     await world.settle(5_000);
     expect(leader.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     expect(emitted).toContain('DISK_FULL');
-    // Readers get DISK_FULL, not DAMAGED_LOG.
+    // Readers get DISK_FULL, not CORRUPT_LOG.
     const read = { offset: offset(0), position: undefined, token: undefined };
     expect(decideRead(leader.state, read)).toEqual({ kind: 'rejected', code: 'DISK_FULL' });
 

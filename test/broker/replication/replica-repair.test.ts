@@ -268,7 +268,7 @@ describe('corruption found by a truncation', () => {
 
       await world.run(follower.log.truncate(offset(3), false));
       expect(follower.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
-      expect(emitted).toContain('DAMAGED_LOG');
+      expect(emitted).toContain('CORRUPT_LOG');
       await world.settle(10_000);
       await world.run(manager.settled());
       expect(world.directory.get(follower)?.damage).toMatchObject({ at: 1 });

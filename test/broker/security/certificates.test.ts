@@ -33,8 +33,8 @@ function pem(name: string): string {
   return fileURLToPath(url);
 }
 
-function install(certificate: string, key: string): void {
-  copyFileSync(pem(certificate), inFolder('node.pem'));
+function install(cert: string, key: string): void {
+  copyFileSync(pem(cert), inFolder('node.pem'));
   copyFileSync(pem(`${key}.key`), inFolder('node.key'));
 }
 

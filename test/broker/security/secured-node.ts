@@ -25,7 +25,7 @@ function tlsOf(caller: Caller) {
   const name = caller === 'tenant' ? 'client' : 'node';
   return {
     ca: pem('authority.pem'),
-    certificate: pem(`${name}.pem`),
+    cert: pem(`${name}.pem`),
     key: pem(`${name}.key`),
   };
 }
@@ -82,7 +82,7 @@ export async function startSecuredNode() {
     channels,
     connectTenant: () => connect({ brokers: [grpc], tls: tlsOf('tenant') }),
     connectKafka(caller: Caller) {
-      const { ca, certificate: cert, key } = tlsOf(caller);
+      const { ca, cert, key } = tlsOf(caller);
       return KafkaTestClient.connect(grpc, { ca, cert, key });
     },
     fetch(caller: Caller, path: string, init: RequestInit = {}) {

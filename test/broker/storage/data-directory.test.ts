@@ -56,9 +56,9 @@ describe('DataDirectory', () => {
 
   it.each([
     ['of a later format', formatCheckedFile({ format: 2, owner: 3 }), 'UNSUPPORTED_VERSION'],
-    ['with a changed digit', validIdentity.replace('"nodeId": 3', '"nodeId": 2'), 'DAMAGED_LOG'],
-    ['that is empty', '', 'DAMAGED_LOG'],
-    ['that names no node', formatCheckedFile({ format: 1, ...identity, nodeId: 0 }), 'DAMAGED_LOG'],
+    ['with a changed digit', validIdentity.replace('"nodeId": 3', '"nodeId": 2'), 'CORRUPT_LOG'],
+    ['that is empty', '', 'CORRUPT_LOG'],
+    ['that names no node', formatCheckedFile({ format: 1, ...identity, nodeId: 0 }), 'CORRUPT_LOG'],
   ])('rejects an identity file %s and releases the lock', async (_, text, code) => {
     const disk = new MemoryDisk();
     const first = await DataDirectory.open(disk.mount(), '/data');

@@ -65,9 +65,9 @@ export async function transferController({ client, node }: FaultContext): Promis
 
 /** Drains leadership from a node, then undoes the drain. */
 export async function drain({ client, node, durationMs }: FaultContext): Promise<void> {
-  await retry(() => client.admin.drain(node, { timeoutMs }));
+  await retry(() => client.admin.drainBroker(node, { timeoutMs }));
   await sleep(durationMs);
-  await retry(() => client.admin.drain(node, { undo: true, timeoutMs }));
+  await retry(() => client.admin.drainBroker(node, { undo: true, timeoutMs }));
 }
 
 /** Starts replacing one replica of a random partition with the spare node. */
@@ -81,7 +81,7 @@ export async function reassign({ cluster, client, random }: FaultContext): Promi
     const kept = replicas.slice(1, replicationFactor);
     const target = random.below(2) === 0 ? [...spare, ...kept] : [...kept, ...spare];
     if (spare.length !== 1 || target.length !== replicationFactor) return; // Already reassigning.
-    await client.admin.reassign({ topic: name, partition }, target, { timeoutMs });
+    await client.admin.reassignPartition({ topic: name, partition }, target, { timeoutMs });
   });
 }
 
@@ -90,7 +90,7 @@ export async function spread({ client }: FaultContext): Promise<void> {
   await retry(async () => {
     const { moves } = await client.admin.planSpread({ timeoutMs });
     for (const { topic, partition, to } of moves)
-      await client.admin.reassign({ topic, partition }, to, { timeoutMs });
+      await client.admin.reassignPartition({ topic, partition }, to, { timeoutMs });
   });
 }
 
@@ -98,7 +98,7 @@ export async function spread({ client }: FaultContext): Promise<void> {
 export async function removeBroker({ cluster, client, node }: FaultContext): Promise<void> {
   const tryRemove = async (): Promise<string> => {
     try {
-      await client.admin.remove(node, { timeoutMs });
+      await client.admin.removeBroker(node, { timeoutMs });
       return 'in progress';
     } catch (caught) {
       return HighwaterError.from(caught).code;

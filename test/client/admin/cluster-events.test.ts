@@ -62,7 +62,7 @@ describe('Admin.events', () => {
   function journalEvent(subject: string) {
     const [sequence = 0, at = 0] = subject.split('@').map(Number);
     const texts = { kind: 'leader-elected', subject, reason: '', details: new Map() };
-    return { ...texts, sequence, revision: revision(at), wallMs: 0 };
+    return { ...texts, sequence, revision: revision(at), timestampMs: 0 };
   }
 
   function breakConnections(): void {

@@ -54,8 +54,8 @@ const path = (name: string): string =>
 const pem = (name: string): Buffer => readFileSync(path(name));
 
 /** Runs `consume` against a server that requires mutual TLS, and returns its output. */
-async function connectWith(ca: string, certificate?: string): Promise<string> {
-  const serverTls = { certificate: pem('server'), key: pem('server.key') };
+async function connectWith(ca: string, cert?: string): Promise<string> {
+  const serverTls = { cert: pem('server'), key: pem('server.key') };
   const server = new GrpcFixture({ tls: { ...serverTls, clientCa: pem('authority') } });
   await server.start();
   let output = '';
@@ -69,8 +69,8 @@ async function connectWith(ca: string, certificate?: string): Promise<string> {
   const environment = {
     HIGHWATER_BROKERS: `127.0.0.1:${server.port}`,
     HIGHWATER_CLIENT_TLS_CA: ca && path(ca),
-    HIGHWATER_CLIENT_TLS_CERT: certificate && path(certificate),
-    HIGHWATER_CLIENT_TLS_KEY: certificate && path(`${certificate}.key`),
+    HIGHWATER_CLIENT_TLS_CERT: cert && path(cert),
+    HIGHWATER_CLIENT_TLS_KEY: cert && path(`${cert}.key`),
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment };
   const command = { name: 'consume', summary: '', ...consumeCommand };

@@ -46,7 +46,7 @@ describe('consume progress messages', () => {
     await cluster.run(reader.batches().next());
     cluster.elect(topic, 1, undefined);
     await cluster.time.advance(100);
-    expect(reader.withoutLeader).toEqual([]);
+    expect(reader.leaderlessPartitions).toEqual([]);
   });
 
   it('reports a fenced --read-from node once and resumes when it returns', async () => {

@@ -161,7 +161,7 @@ describe('OffsetCommitter', () => {
         return offsets.map(() => undefined);
       },
     } as unknown as GroupCoordinatorClient;
-    const identity = { group: 'billing', member: 'm', generation: 1 };
+    const identity = { group: 'billing', memberId: 'm', generation: 1 };
     const committer = new OffsetCommitter(coordinator, () => identity);
     const start = { offset: offset(0), epoch: undefined };
     const releases = Array.from({ length: 40_000 }, async (_, at) => {

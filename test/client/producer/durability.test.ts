@@ -32,7 +32,7 @@ describe('waiting for a sent record to reach a higher acks level (Receipt.reache
     expect(error.code).toBe('LEADERSHIP_LOST');
   });
 
-  it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED', 'SEMI_SYNC_OFF'] as const)(
+  it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED', 'SEMI_SYNC_DISABLED'] as const)(
     'reports %s as maybe-written, like Producer.barrier',
     async (code) => {
       const { producer } = await setUp();

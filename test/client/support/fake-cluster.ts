@@ -592,7 +592,7 @@ function registerGroupService(server: RpcServer, cluster: FakeCluster, id: numbe
       topicId,
       topic: '',
       partition,
-      member: '',
+      memberId: '',
       committedOffset: position?.offset,
     })),
   }));

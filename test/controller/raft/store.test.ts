@@ -183,7 +183,7 @@ describe('Raft log store', () => {
     expect(loaded.hard.damage?.lostTo).toBe(Number.POSITIVE_INFINITY);
     await corruptRow(storage, 'quorum', hardStateKey);
     await expect(openQuorumStore(await openKeyValues(storage))).rejects.toMatchObject({
-      code: 'DAMAGED_LOG',
+      code: 'CORRUPT_LOG',
     });
   });
 

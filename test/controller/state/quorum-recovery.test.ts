@@ -96,7 +96,7 @@ describe('quorum recovery', () => {
     ]);
   });
 
-  it('fails with DAMAGED_LOG and changes nothing when the metadata is unreadable', async () => {
+  it('fails with CORRUPT_LOG and changes nothing when the metadata is unreadable', async () => {
     const store = await survivor();
     await recoverAsSoleVoter(store, voterOf(1));
     const { lastIndex } = inspectControllerStore(store);
@@ -105,7 +105,7 @@ describe('quorum recovery', () => {
     const damaged = inspectControllerStore(store);
     expect(damaged).toMatchObject({ damagedFrom: 1, image: { partitionCount: 0 } });
     await expect(recoverAsSoleVoter(store, voterOf(1))).rejects.toMatchObject({
-      code: 'DAMAGED_LOG',
+      code: 'CORRUPT_LOG',
     });
     expect(inspectControllerStore(store)).toEqual(damaged);
   });

@@ -17,8 +17,8 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     patches: [
       {
         file: classic,
-        find: "phase === 'stable' || sync.member !== leader",
-        replace: 'sync.member !== leader',
+        find: "phase === 'stable' || sync.memberId !== leader",
+        replace: 'sync.memberId !== leader',
       },
     ],
   },
@@ -65,8 +65,8 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/coordinator/group/group-shard.ts',
-        find: 'commit.member); await this.writeAndWait(decision.records);',
-        replace: 'commit.member); this.write(decision.records, () => undefined);',
+        find: 'commit.memberId); await this.writeAndWait(decision.records);',
+        replace: 'commit.memberId); this.write(decision.records, () => undefined);',
       },
     ],
   },

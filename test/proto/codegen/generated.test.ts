@@ -182,7 +182,7 @@ const id = topicId('00000000-0000-4000-8000-000000000001');
 describe('decoding limits', () => {
   it('allow a DescribeTopic response for the largest topic on three brokers', () => {
     const replicas = [1, 2, 3].map(nodeId);
-    const ends = { logEnd: offset(9), storedEnd: offset(9), highWatermark: offset(9) };
+    const ends = { logEndOffset: offset(9), storedEnd: offset(9), highWatermark: offset(9) };
     const rows = replicas.map((node) => ({ nodeId: node, ...ends, lagBytes: 0, lagMs: 0 }));
     const partitions = Array.from({ length: limits.maxTopicPartitions }, (_, at) => ({
       partition: partitionNumber(at),

@@ -5,7 +5,7 @@ const read = (config: Record<string, string>) => readQueueSettings(new Map(Objec
 
 describe('queue settings', () => {
   it('parse a start by duration', () => {
-    expect(read({ 'share.auto.offset.reset': 'by_duration:P1DT1H1M1.5S' }).start).toEqual({
+    expect(read({ 'share.auto.offset.reset': 'by_duration:P1DT1H1M1.5S' }).from).toEqual({
       agoMs: 90_061_500,
     });
   });

@@ -26,20 +26,20 @@ export class GroupProgressChecker {
   }
 
   /** Records an assignment. The member must resume from the committed offset. */
-  assigned(member: string, partitionKey: string): void {
-    this.#floors.set(`${member} ${partitionKey}`, this.#committed.get(partitionKey) ?? 0);
+  assigned(memberId: string, partitionKey: string): void {
+    this.#floors.set(`${memberId} ${partitionKey}`, this.#committed.get(partitionKey) ?? 0);
   }
 
   /** Records a delivery to a member. Returns the violation, if any. */
-  delivered(member: string, partitionKey: string, offset: number): string | undefined {
+  delivered(memberId: string, partitionKey: string, offset: number): string | undefined {
     const handled = this.handled(partitionKey);
     if (offset > handled)
       return `${this.#group}: ${partitionKey} offset ${offset} was delivered, but ${handled} was not handled`;
     if (offset === handled) this.#handled.set(partitionKey, offset + 1);
-    const floor = this.#floors.get(`${member} ${partitionKey}`) ?? 0;
-    this.#floors.delete(`${member} ${partitionKey}`);
+    const floor = this.#floors.get(`${memberId} ${partitionKey}`) ?? 0;
+    this.#floors.delete(`${memberId} ${partitionKey}`);
     if (offset < floor)
-      return `${this.#group}: ${member} begins ${partitionKey} at ${offset}, committed was ${floor}`;
+      return `${this.#group}: ${memberId} begins ${partitionKey} at ${offset}, committed was ${floor}`;
     return undefined;
   }
 

@@ -13,7 +13,7 @@ export class KafkaGroupChecker {
   readonly #agreed = new Map<string, string>();
   readonly #joins = new Map<string, { sent: number; readonly generations: Set<number> }>();
   /** The highest generation or epoch in which each partition was assigned, and to whom. */
-  readonly #owners = new Map<string, { readonly member: string; readonly epoch: number }>();
+  readonly #owners = new Map<string, { readonly memberId: string; readonly epoch: number }>();
   /** By offset. Every commit has an offset of its own, and they increase in the order of sending. */
   readonly #attempts: Attempt[] = [];
   readonly #lastAccepted = new Map<string, number>();
@@ -43,15 +43,15 @@ export class KafkaGroupChecker {
       this.#fail('group-generations', `generation ${generation} began before ${metadata} rejoined`);
   }
 
-  assigned(partition: string, member: string, epoch: number): void {
+  assigned(partition: string, memberId: string, epoch: number): void {
     if (epoch > (this.#owners.get(partition)?.epoch ?? 0))
-      this.#owners.set(partition, { member, epoch });
+      this.#owners.set(partition, { memberId, epoch });
   }
 
   /** Starts a commit by a member that owned the partition in `epoch`. Returns the offset to send. */
   beginCommit(
     partition: string,
-    member: string,
+    memberId: string,
     epoch: number,
   ): { offset: number; end: (outcome: CommitOutcome) => void } {
     const owner = this.#owners.get(partition);
@@ -62,10 +62,10 @@ export class KafkaGroupChecker {
       if (outcome !== 'accepted') return;
       attempt.endedAt = this.#attempts.length - 1;
       this.#lastAccepted.set(partition, Math.max(offset, this.#lastAccepted.get(partition) ?? 0));
-      if (owner !== undefined && owner.epoch > epoch && owner.member !== member)
+      if (owner !== undefined && owner.epoch > epoch && owner.memberId !== memberId)
         this.#fail(
           'group-fencing',
-          `${member} committed ${partition} in ${epoch}, after ${owner.member} received it in ${owner.epoch}`,
+          `${memberId} committed ${partition} in ${epoch}, after ${owner.memberId} received it in ${owner.epoch}`,
         );
     };
     return { offset, end };

@@ -55,7 +55,7 @@ describe('requests cancelled while no controller is reachable', () => {
     partition: partitionNumber(0),
     metadata: '',
   };
-  const commit = { group: 'g', member: '', generation: 0, offsets: [target] };
+  const commit = { group: 'g', memberId: '', generation: 0, offsets: [target] };
   const metadataRequest = { topics: [], minRevision: revision(0), linearizable: true };
 
   it.each<[string, UnaryMethod<never, unknown>, unknown]>([
@@ -176,8 +176,8 @@ describe('an admin request that arrives after its own retry', () => {
 
   it('does not undo a later change after completing as a no-op', async () => {
     const { cluster } = await overtaken(
-      (admin) => admin.drain(2, { undo: true }),
-      (admin) => admin.drain(2),
+      (admin) => admin.drainBroker(2, { undo: true }),
+      (admin) => admin.drainBroker(2),
     );
     expect(cluster.image?.brokers.get(nodeId(2))?.intent).toBe('drain');
   });

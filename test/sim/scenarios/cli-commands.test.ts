@@ -100,14 +100,14 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     const dryRun = async (node: number) =>
       (await runCli(clusterElectCommand, `t/0 --leader ${node} --dry-run`)).out;
     expect(await dryRun(3)).toContain('would be transferred without data loss');
-    await run(admin.drain(3));
+    await run(admin.drainBroker(3));
     expect(await dryRun(3)).toContain('would not be transferred: node 3 is drained');
     expect(await dryRun(2)).toContain('node 2 already leads t/0');
     cluster.node(3)?.kill();
     await time.advance(1_500);
-    await run(admin.drain(3, { undo: true }));
+    await run(admin.drainBroker(3, { undo: true }));
     expect(await dryRun(3)).toContain('would not be transferred: node 3 is fenced');
-    await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]));
     expect(await dryRun(4)).toContain(
       'would not be transferred: node 4 is being removed from the partition by a reassignment',
     );
@@ -125,7 +125,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
   it('the controller rejects a reassignment whose expected replicas are stale', async () => {
     const { admin, run } = await clusterWith([2, 3]);
     const from = (expectedReplicas: number[]) =>
-      run(admin.reassign({ topic: 't', partition: 0 }, [2, 4], { expectedReplicas }));
+      run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 4], { expectedReplicas }));
     await expect(from([2])).rejects.toMatchObject({
       code: 'INVALID_REASSIGNMENT',
       message: 'the assignment of t/0 has changed: it is now 2,3, but the request expected 2',
@@ -137,7 +137,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     const { time, cluster, admin, run, runCli } = await clusterWith([2, 3, 4]);
     cluster.node(3)?.kill();
     await time.advance(1_500);
-    await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]));
     const { code, err } = await runCli(clusterDrainCommand, '2');
     expect(err).toContain('t/0: replicas on 2, 3, 4; ISR 2, 4');
     expect(code).toBe(1);
@@ -171,13 +171,13 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     if (disk === undefined) throw new Error('expected a fourth node');
     disk.capacityBytes = disk.usedBytes;
     expect((await runCli(clusterSpreadCommand, '--moves 2')).code).toBe(1);
-    expect(await run(admin.reassignments())).toHaveLength(2);
+    expect(await run(admin.listReassignments())).toHaveLength(2);
   });
 
   it('cluster remove fails with the reason when only a drained broker could lead', async () => {
     const { admin, run, runCli } = await clusterWith([2]);
-    await run(admin.drain(3));
-    await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
+    await run(admin.drainBroker(3));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [3]));
     const { code, err } = await runCli(clusterRemoveCommand, '2');
     expect(err).toContain(
       't/0: replicas on 3, 2; is waiting to transfer leadership to node 3, which is drained',
@@ -189,15 +189,15 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     const { time, cluster, admin, run } = await clusterWith([2, 3, 4]);
     cluster.node(3)?.kill();
     await time.advance(1_500);
-    await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]));
     const { partitions } = await run(admin.describeTopic('t'));
     expect(partitions[0]?.waitingFor).toBe('a reassignment: broker 3 (fenced) to catch up');
   });
 
   it('describeTopic names the drained broker that a reassignment needs as leader', async () => {
     const { time, admin, run } = await clusterWith([2]);
-    await run(admin.drain(3));
-    await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
+    await run(admin.drainBroker(3));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [3]));
     await time.advance(1_500);
     const { partitions } = await run(admin.describeTopic('t'));
     expect(partitions[0]?.waitingFor).toBe('a reassignment: broker 3 (drained) to lead');
@@ -236,7 +236,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
     const { time, cluster, admin, run } = await clusterWith([2]);
     await time.advance(30_000);
     cluster.world.network.cutBoth(nodeId(2), nodeId(3));
-    await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]));
     await time.advance(5_000);
     const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap((replica) =>
       replica.followerLags(),
@@ -279,7 +279,7 @@ describe('commands that race with another operator', () => {
   it('elect waits for the transfer when its broker has stale leader metadata', async () => {
     const { time, client, run, runCli, delay, states } = await withTopic([[2, 3]]);
     delay(1, 4, 300);
-    await run(client.admin.elect(first, { leader: 3 }));
+    await run(client.admin.electLeader(first, { leader: 3 }));
     await time.runUntil(() => states()[0]?.leader === 3, 1_000);
     const result = await runCli(clusterElectCommand, 't/0 --leader 2');
     expect(result).toMatchObject({ code: 0, out: 'node 2 now leads t/0\n' });
@@ -288,7 +288,7 @@ describe('commands that race with another operator', () => {
   it('elect cancels a transfer away from the requested leader', async () => {
     const { time, client, run, runCli, delay, states } = await withTopic([[2, 3]]);
     delay(1, 2, 200);
-    void client.admin.elect(first, { leader: 3 });
+    void client.admin.electLeader(first, { leader: 3 });
     await time.runUntil(() => states()[0]?.successor === 3, 1_000);
     const result = await runCli(clusterElectCommand, 't/0 --leader 2');
     expect(result).toMatchObject({ code: 0, out: 'node 2 already leads t/0\n' });
@@ -300,7 +300,7 @@ describe('commands that race with another operator', () => {
   it('elect rejects a leader that is being drained', async () => {
     const { time, client, runCli, delay, states } = await withTopic([[2, 3]]);
     delay(1, 2, 200);
-    void client.admin.drain(2);
+    void client.admin.drainBroker(2);
     await time.runUntil(() => states()[0]?.successor === 3, 1_000);
     const { code, err } = await runCli(clusterElectCommand, 't/0 --leader 2');
     expect(err).toContain('broker 2 is drained; undo that first');
@@ -311,9 +311,9 @@ describe('commands that race with another operator', () => {
     const { time, client, run, runCli, delay, states } = await withTopic([[2], [2], [3]]);
     await run(client.producer().send({ ...first, value: 'v' }));
     delay(2, 4, 700);
-    await run(client.admin.reassign(first, [4]));
+    await run(client.admin.reassignPartition(first, [4]));
     time.clock.after(300, () => {
-      void client.admin.reassign(first, []);
+      void client.admin.reassignPartition(first, []);
       delay(2, 4, 1);
     });
     const { code, err } = await runCli(clusterSpreadCommand, '');
@@ -331,7 +331,7 @@ describe('commands that race with another operator', () => {
     delay(2, 4, 300);
     delay(3, 4, 300);
     time.clock.after(100, () => {
-      void client.admin.drain(2, { undo: true }).then(() => client.admin.drain(2));
+      void client.admin.drainBroker(2, { undo: true }).then(() => client.admin.drainBroker(2));
     });
     const { code, err } = await runCli(clusterRemoveCommand, '2');
     expect(err).toContain('The removal was cancelled by another client');
@@ -345,7 +345,7 @@ describe('commands that race with another operator', () => {
     ]);
     delay(1, 3, 400);
     for (const partition of [0, 1])
-      void client.admin.elect({ topic: 't', partition }, { leader: 3 });
+      void client.admin.electLeader({ topic: 't', partition }, { leader: 3 });
     await time.runUntil(() => states().every(({ leader }) => leader === undefined), 1_000);
     expect(await runCli(clusterSpreadCommand, '')).toMatchObject({ code: 0 });
     expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
@@ -375,7 +375,7 @@ describe('cluster drain during an election', () => {
       // Broker 3 reports too late for the first election, which re-elects broker 2.
       world.network.setDelay(nodeId(1), nodeId(3), { latencyMs: 700, jitterMs: 0 });
       if (isBegun) {
-        void client.admin.drain(2);
+        void client.admin.drainBroker(2);
         await world.time.runUntil(() => leader() === undefined, 5_000);
       }
       const { code } = await drain(2);
@@ -407,7 +407,10 @@ describe('cluster drain during an election', () => {
     const producer = client.producer({ acks: 'leader' });
     network.setDelay(nodeId(3), nodeId(2), { latencyMs: 200, jitterMs: 0 });
     await time.complete(producer.send({ topic: 't', value: 'v' }), 5_000);
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 2 }), 5_000);
+    await time.complete(
+      client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 2 }),
+      5_000,
+    );
     expect(await drain(4)).toMatchObject({ code: 0 });
     const leaders = new Set<number | undefined>();
     for (let poll = 0; poll < 300; poll++) {

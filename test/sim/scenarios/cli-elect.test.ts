@@ -184,7 +184,9 @@ describe('an election blocked by an unresponsive replica on a live broker', () =
     await time.advance(300);
     world.network.setDelay(nodeId(1), nodeId(3), { latencyMs: 50, jitterMs: 0 });
     world.network.setDelay(nodeId(1), nodeId(2), { latencyMs: 50, jitterMs: 0 });
-    void client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }).catch(() => undefined);
+    void client.admin
+      .electLeader({ topic: 't', partition: 0 }, { leader: 3 })
+      .catch(() => undefined);
     await time.runUntil(() => state()?.leader === undefined, 5_000);
     for (const replica of cluster.node(3)?.replicas ?? []) replica.step({ kind: 'stop' });
     cluster.node(2)?.kill();

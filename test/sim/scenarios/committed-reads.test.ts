@@ -187,13 +187,13 @@ describe('rebuilding a replica with transactions', () => {
       void leader?.appendMarker({ ...open, coordinatorEpoch: 0, outcome: 'abort' }, Infinity);
     // Broker 4 is reassigned away and back before it is fenced, and keeps its log. Meanwhile every
     // assigned replica is in sync, so the leader may drop markers.
-    await run(client.admin.reassign(target, [2, 3]));
+    await run(client.admin.reassignPartition(target, [2, 3]));
     const filler = 'x'.repeat(4_096);
     for (let pass = 0; pass < 4; pass++) {
       await send(filler, 'filler');
       await world.time.advance(500);
     }
-    await run(client.admin.reassign(target, [2, 3, 4]));
+    await run(client.admin.reassignPartition(target, [2, 3, 4]));
     cluster.node(4)?.start();
     await world.time.advance(2_000);
     expect(world.reached.get('transaction-marker-missed')).toBe(1);

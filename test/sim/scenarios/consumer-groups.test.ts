@@ -53,7 +53,7 @@ describe('Consumer.close timeout', () => {
 
 describe('a member that half-closes its stream right after leaving', () => {
   const hello = {
-    ...{ group: 'g', member: 'm', instanceId: '', assignor: '', clientId: '' },
+    ...{ group: 'g', memberId: 'm', instanceId: '', assignor: '', clientId: '' },
     ...{ topics: ['t'], topicPattern: '', sessionTimeoutMs: 0, generation: 0 },
   };
 

@@ -40,7 +40,7 @@ describe('clients of a broker that is shutting down', () => {
 
     broker.restart();
     await time.advance(200);
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 4 }), 200);
+    await time.complete(client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 4 }), 200);
     await time.advance(100);
     await time.complete(send(0), 100);
     expect(broker.state).toBe('stopping');
@@ -228,7 +228,7 @@ describe('controlled shutdown with drained followers', () => {
       // Keep the removal's new replica from catching up, and make the follower lag slightly.
       network.cutBoth(nodeId(2), nodeId(4));
       network.setDelay(nodeId(2), nodeId(3), { latencyMs: 50, jitterMs: 0 });
-      await run<unknown>(client.admin[intent](3));
+      await run<unknown>(client.admin[`${intent}Broker`](3));
       await time.advance(500);
 
       await send();
@@ -246,7 +246,7 @@ describe('controlled shutdown with drained followers', () => {
       const { time } = world;
       const run = <Value>(promise: Promise<Value>) => time.complete(promise, 5_000);
       await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
-      for (const node of drained) await run(client.admin.drain(node));
+      for (const node of drained) await run(client.admin.drainBroker(node));
       cluster.node(3)?.slowDown(2_500);
       const producer = client.producer({ acks: 'leader' });
       const write = (): void => {

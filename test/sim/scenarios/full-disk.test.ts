@@ -43,7 +43,7 @@ describe('an in-sync broker with a full disk', () => {
 
   it('is not chosen as leader when the current leader is drained', async () => {
     const { admin, run, write, stateAfter } = await withFull(3);
-    await run(admin.drain(2));
+    await run(admin.drainBroker(2));
     expect(await stateAfter(1_000)).toMatchObject({ leader: 4 });
     expect(await write()).toMatchObject({ offset: 1n });
   });
@@ -55,7 +55,7 @@ describe('an in-sync broker with a full disk', () => {
     'is not chosen as leader by a reassignment that removes the leader and %s',
     async (_, replicas) => {
       const { admin, run, stateAfter } = await withFull(3);
-      await run(admin.reassign({ topic: 't', partition: 0 }, replicas));
+      await run(admin.reassignPartition({ topic: 't', partition: 0 }, replicas));
       expect(await stateAfter(2_000)).toMatchObject({ leader: 4, replicas });
     },
   );
@@ -63,22 +63,22 @@ describe('an in-sync broker with a full disk', () => {
   it('is not chosen as leader when a cancelled reassignment removes the new leader', async () => {
     const { admin, run, stateAfter } = await withFull(2, 6);
     const target = { topic: 't', partition: 0 };
-    await run(admin.reassign(target, [5, 6, 4]));
-    await run(admin.elect(target, { leader: 5 }));
+    await run(admin.reassignPartition(target, [5, 6, 4]));
+    await run(admin.electLeader(target, { leader: 5 }));
     expect(await stateAfter(1_000)).toMatchObject({ leader: 5, adding: [5, 6] });
-    await run(admin.reassign(target, []));
+    await run(admin.reassignPartition(target, []));
     expect(await stateAfter(2_000)).toMatchObject({ leader: 3, replicas: [2, 3, 4] });
   });
 
   it('becomes leader when all replicas are full', async () => {
     const { admin, run, stateAfter } = await withFull(2, 3, 4);
-    await run(admin.drain(2));
+    await run(admin.drainBroker(2));
     expect(await stateAfter(1_000)).toMatchObject({ leader: 3 });
   });
 
   it('regains preferred leadership only once it has space', async () => {
     const { admin, run, setFreeSpace, stateAfter } = await withFull(2);
-    await run(admin.elect({ topic: 't', partition: 0 }, { leader: 3 }));
+    await run(admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }));
     expect(await stateAfter(31_000)).toMatchObject({ leader: 3 });
     setFreeSpace(2 * reserveBytes);
     expect(await stateAfter(33_000)).toMatchObject({ leader: 2 });
@@ -86,7 +86,7 @@ describe('an in-sync broker with a full disk', () => {
 
   it('receives no replica from a removed broker', async () => {
     const { admin, run, stateAfter } = await withFull(5);
-    await run(admin.remove(4));
+    await run(admin.removeBroker(4));
     expect(await stateAfter(5_000)).toMatchObject({ replicas: [2, 3, 6] });
   });
 

@@ -57,7 +57,7 @@ describe('an offset commit while the groups topic has lost its followers', () =>
     const target = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
     const position = { offset: offset(7), leaderEpoch: leaderEpoch(1) };
     const offsets = [{ ...target, position, metadata: '' }];
-    const commit = { group: 'g', member: '', generation: 0, offsets };
+    const commit = { group: 'g', memberId: '', generation: 0, offsets };
     const response = channel
       .unary(groupService.commitOffsets, commit, options)
       .catch((error: unknown) => error);
@@ -225,7 +225,8 @@ describe('an unclean election of the groups topic', () => {
     const { time, cluster, client, run, lost, next } = await setUp();
     for (const { topic, state } of cluster.partitions()) {
       const target = { topic: topic.name, partition: state.partition };
-      if (state.leader === undefined) await run(client.admin.elect(target, { unclean: true }));
+      if (state.leader === undefined)
+        await run(client.admin.electLeader(target, { unclean: true }));
     }
     for (const node of lost) node.start();
     await run(client.producer().send({ topic: 't', value: 'v' }));
@@ -277,7 +278,7 @@ describe('listing groups while coordinators change', () => {
 
     for (const late of [2, 4])
       network.setDelay(nodeId(1), nodeId(late), { latencyMs: 30, jitterMs: 0 });
-    void client.admin.drain(3);
+    void client.admin.drainBroker(3);
     const lists = [];
     for (let sent = 0; sent < 30; sent++) {
       lists.push(client.groups.list());

@@ -34,7 +34,7 @@ describe.each([
             const at = Number(record.text());
             if (at <= (lastByKey.get(keyAt(at)) ?? -1)) repeatedOrBackwards++;
             lastByKey.set(keyAt(at), at);
-            members.add(consumer.member);
+            members.add(consumer.memberId);
             handled++;
           },
           { concurrency: { byKey: 16 } },

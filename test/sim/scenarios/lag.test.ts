@@ -85,7 +85,7 @@ describe('consumer group lag', () => {
       )?.state.leader;
       const leader = cluster.brokers.find(({ id }) => id !== coordinator)?.id;
       if (coordinator === undefined || leader === undefined) throw new Error('expected a group');
-      await client.admin.elect({ topic: 't', partition: 0 }, { leader });
+      await client.admin.electLeader({ topic: 't', partition: 0 }, { leader });
       world.network.cut(leader, coordinator);
       // Acknowledged once the coordinator's node has left the in-sync set.
       await client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' });

@@ -32,7 +32,7 @@ describe('a leadership transfer in which a lagging replica responds to the contr
       await time.advance(1_000);
       return send();
     };
-    const elect = () => void client.admin.elect(first, { leader: 3 }).catch(() => undefined);
+    const elect = () => void client.admin.electLeader(first, { leader: 3 }).catch(() => undefined);
     return { cluster, client, elect, untilElection, sendAfterElection };
   }
 
@@ -45,7 +45,7 @@ describe('a leadership transfer in which a lagging replica responds to the contr
 
   it('loses no record in a drain', async () => {
     const { client, untilElection, sendAfterElection } = await setUp(50);
-    void client.admin.drain(2);
+    void client.admin.drainBroker(2);
     await untilElection();
     expect(await sendAfterElection()).toBe(2n);
   });
@@ -88,7 +88,7 @@ describe('a delayed ready-to-transfer message from a cancelled leadership transf
     const replicaAt = (node: number) => [...(cluster.node(node)?.replicas ?? [])][0];
     const requestTransfer = async (): Promise<void> => {
       client.admin
-        .elect({ topic: 't', partition: 0 }, { leader: successor })
+        .electLeader({ topic: 't', partition: 0 }, { leader: successor })
         .catch(() => undefined);
       await time.runUntil(() => state()?.successor === successor, 500);
     };
@@ -173,7 +173,10 @@ describe('a leadership transfer over a slow network under constant writes', () =
     await time.advance(3_000);
     const state = () => cluster.partitions()[0]?.state;
     const before = state()?.leaderEpoch ?? 0;
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }), 30_000);
+    await time.complete(
+      client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }),
+      30_000,
+    );
     await time.advance(5_000);
     expect(state()).toMatchObject({ leader: 3, leaderEpoch: before + 1 });
   });

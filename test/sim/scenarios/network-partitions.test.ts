@@ -105,7 +105,7 @@ describe('a broker that can connect to its peers but cannot accept their connect
 
   it('becomes leader when it is the only target replica', async () => {
     const { world, client, preferred = 0, partitionState, write } = await undialled();
-    const moving = client.admin.reassign({ topic: 't', partition: 0 }, [preferred]);
+    const moving = client.admin.reassignPartition({ topic: 't', partition: 0 }, [preferred]);
     await world.time.complete(moving, 5_000);
     await world.time.advance(60_000);
     expect(partitionState()).toMatchObject({ leader: preferred, replicas: [preferred] });

@@ -51,7 +51,7 @@ describe('producer retries', () => {
       return values;
     };
     const moveToNew = async () => {
-      await run(admin.reassign(target, [4]));
+      await run(admin.reassignPartition(target, [4]));
       await time.runUntil(() => cluster.partitions()[0]?.state.leader === 4, 20_000);
     };
     const log = () => run(read());
@@ -329,7 +329,7 @@ describe('a producer during a leadership transfer', () => {
     await time.complete(send(), 30_000);
 
     const all: Promise<unknown>[] = [
-      client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }),
+      client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }),
     ];
     for (let sent = 0; sent < 50; sent++) {
       all.push(send());
@@ -351,7 +351,7 @@ describe('a producer that bootstraps from a removed broker', () => {
       const brokers = cluster.addresses.slice(1);
       const client = await openClient(cluster.clientRuntime('c'), { brokers });
       await client.admin.createTopic({ name: 't', assignment: [[2]] });
-      await client.admin.remove(3);
+      await client.admin.removeBroker(3);
       await world.sleep(200);
       return client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' });
     };

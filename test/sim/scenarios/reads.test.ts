@@ -49,7 +49,7 @@ describe('a long-poll fetch from a replica that becomes unavailable', () => {
   it('fails with NOT_LEADER and names the leader when the replica is reassigned', async () => {
     const { time, admin, failure } = await startLongPoll();
     await time.complete(admin.alterTopic('t', { 'min.insync.replicas': 1 }), 30_000);
-    await time.complete(admin.reassign({ topic: 't', partition: 0 }, [3]), 30_000);
+    await time.complete(admin.reassignPartition({ topic: 't', partition: 0 }, [3]), 30_000);
     const error = await failure();
     expect([error?.code, error?.details.get('leader')]).toEqual(['NOT_LEADER', '3']);
   });

@@ -29,7 +29,7 @@ describe('a blocked reassignment', () => {
     await run(producer.send({ topic: 't', value: 'v' }));
     cluster.node(3)?.kill();
     await replicasSoon();
-    await run(admin.reassign(partition, [2, 3]));
+    await run(admin.reassignPartition(partition, [2, 3]));
     expect(await replicasSoon()).toEqual([2, 3, 4]);
     await run(admin.alterTopic('t', { [setting]: 1 }));
     expect(await replicasSoon()).toEqual([2, 3]);
@@ -37,10 +37,10 @@ describe('a blocked reassignment', () => {
 
   it('resumes immediately when its new leader is no longer drained', async () => {
     const { admin, run, replicasSoon } = await clusterWith([2]);
-    await run(admin.drain(3));
-    await run(admin.reassign(partition, [3]));
+    await run(admin.drainBroker(3));
+    await run(admin.reassignPartition(partition, [3]));
     expect(await replicasSoon()).toEqual([3, 2]);
-    await run(admin.drain(3, { undo: true }));
+    await run(admin.drainBroker(3, { undo: true }));
     expect(await replicasSoon()).toEqual([3]);
   });
 });
@@ -65,14 +65,14 @@ describe('a replica that cannot be removed until the target replicas are in sync
       await write();
       for (const id of down) cluster.node(id)?.kill();
       await time.advance(1_500);
-      await run(client.admin.reassign({ topic: 't', partition: 0 }, target));
+      await run(client.admin.reassignPartition({ topic: 't', partition: 0 }, target));
       await time.advance(1_500);
       await write();
 
       cluster.node(4)?.restart();
       await time.advance(3_000);
       expect(await write()).toMatchObject({ offset: 2n });
-      expect(await run(client.admin.reassignments())).toMatchObject([{ waitsFor: down }]);
+      expect(await run(client.admin.listReassignments())).toMatchObject([{ waitsFor: down }]);
 
       for (const id of down) cluster.node(id)?.start();
       await time.advance(3_000);
@@ -96,13 +96,16 @@ describe('a reassignment throttled below the write rate', () => {
       writeSteadily(world, client, 't', 200);
       await time.advance(4_000);
       const partition = { topic: 't', partition: 0 };
-      await time.complete(client.admin.reassign(partition, [1, 2, 3]), 30_000);
+      await time.complete(client.admin.reassignPartition(partition, [1, 2, 3]), 30_000);
       const state = () => cluster.partitions()[0]?.state;
       let times = 0;
       for (; times < 10 && state()?.isr.length === 2; times++) {
         if (lost === 'link') network.lose(nodeId(1), nodeId(3));
         else
-          await time.complete(client.admin.elect(partition, { leader: 2 - (times % 2) }), 30_000);
+          await time.complete(
+            client.admin.electLeader(partition, { leader: 2 - (times % 2) }),
+            30_000,
+          );
         await time.advance(3_000);
       }
       expect(state()?.isr).toHaveLength(3);
@@ -126,7 +129,10 @@ describe('a reassignment throttled below the retention rate', () => {
     await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]], config }), 30_000);
     writeSteadily(world, client, 't', 100);
     await time.advance(3_000);
-    await time.complete(client.admin.reassign({ topic: 't', partition: 0 }, [1, 2]), 30_000);
+    await time.complete(
+      client.admin.reassignPartition({ topic: 't', partition: 0 }, [1, 2]),
+      30_000,
+    );
     const isr = () => cluster.partitions()[0]?.state.isr;
     await time.runUntil(() => isr()?.length === 2, 30_000);
     expect(isr()).toEqual([1, 2]);

@@ -80,7 +80,7 @@ describe('a slow follower catching up during constant deletions', () => {
       await time.advance(100);
     }
     expect(deleted()).toBe(before);
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }), 500);
+    await time.complete(client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }), 500);
     await time.runUntil(() => deleted() > before, 3_000);
     expect(deleted()).toBeGreaterThan(before);
   });

@@ -86,7 +86,7 @@ export async function moveAwayAndBack() {
     // The cut is one-way, so the broker's heartbeats still arrive.
     network.cut(controller.id, late.id);
     for (const replicas of [[leader.id], [leader.id, late.id]])
-      await client.admin.reassign({ topic: 't', partition: 0 }, replicas);
+      await client.admin.reassignPartition({ topic: 't', partition: 0 }, replicas);
   };
   await time.complete(move(), 30_000);
   await time.advance(600);

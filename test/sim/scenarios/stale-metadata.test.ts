@@ -77,7 +77,7 @@ describe('brokers that clients reach but the controller does not', () => {
     const clients = await run(Promise.all(open(['host-2:9092']).slice(0, 1)));
     await run(Promise.all(clients.map(partitionBy)));
     await cutOff([2], 0);
-    await run(admin.reassign({ topic: 't', partition: 0 }, [5, 4]));
+    await run(admin.reassignPartition({ topic: 't', partition: 0 }, [5, 4]));
     await time.advance(500);
     const read = (client: Client) =>
       valuesOf(client.reader({ topic: 't', readFrom: 4, follow: false }));

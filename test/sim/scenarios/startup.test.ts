@@ -60,7 +60,10 @@ describe('readiness of a restarted broker', () => {
     for (const { id } of [first, second]) network.cutBoth(id, behind.id);
     behind.start();
     await time.advance(2_000);
-    await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }), 30_000);
+    await time.complete(
+      client.admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }),
+      30_000,
+    );
     await time.advance(2_000);
     expect(cluster.partitions()[0]?.state).toMatchObject({ leader: 3, isr: [2, 3] });
     expect(readinessOf(behind)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
@@ -74,7 +77,10 @@ describe('readiness of a restarted broker', () => {
     const [leader, dead, kept] = cluster.brokers as [SimNode, SimNode, SimNode];
     for (const node of [dead, kept]) node.kill();
     await time.advance(2_000);
-    await time.complete(client.admin.reassign({ topic: 't', partition: 0 }, [2, 3]), 30_000);
+    await time.complete(
+      client.admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]),
+      30_000,
+    );
     network.cutBoth(leader.id, kept.id);
     kept.start();
     await time.advance(2_000);

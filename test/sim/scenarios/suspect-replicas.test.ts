@@ -73,7 +73,7 @@ describe('replicating a compacted log again after possible data loss', () => {
     await time.advance(3_000);
     await run(admin.alterTopic('t', { flush: 'ack' }));
     first.storage.flushMs = 2_000;
-    await run(admin.elect({ topic: 't', partition: 0 }, { leader: first.id, unclean: true }));
+    await run(admin.electLeader({ topic: 't', partition: 0 }, { leader: first.id, unclean: true }));
     await until(() => state()?.isr.length === 2);
     first.losePower();
     first.storage.flushMs = 1;

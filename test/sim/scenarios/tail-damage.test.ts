@@ -121,7 +121,7 @@ describe('a replica that lost the end of its log in a crash', () => {
     const { partitions } = await time.complete(client.admin.describeTopic('t'), 30_000);
     expect(partitions[0]?.waitingFor).toContain(`broker ${follower.id} down`);
     await time.complete(
-      client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }),
+      client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true }),
       30_000,
     );
     expect(leaderId()).toBeDefined();

@@ -123,7 +123,7 @@ describe('reads of a tiered topic', () => {
     await upload('a');
     const firstEpoch = replica(2)?.leaderEpoch ?? 0;
     for (const leader of [3, 2]) {
-      await run(admin.elect(target, { leader }));
+      await run(admin.electLeader(target, { leader }));
       await scenario.until(() => replica(leader)?.isLeader === true);
     }
     const timestamp = Math.floor(world.time.clock.wall());
@@ -156,7 +156,7 @@ describe('reads of a tiered topic', () => {
     });
     await expect(run(aborting)).rejects.toThrow('0 objects while open');
     await upload('plain');
-    await run(admin.reassign(target, [2, 3]));
+    await run(admin.reassignPartition(target, [2, 3]));
     await until(() => replica(3)?.isInIsr === true);
 
     expect(replica(3)?.log.bytes).toBe(0);
@@ -179,7 +179,7 @@ describe('reads of a tiered topic', () => {
     expect((await kafkaFetch(scenario, { t: 0 }))[0]?.text).toContain('first');
     for (const t of [1, 2])
       expect(await kafkaFetch(scenario, { t })).toMatchObject([{ errorCode: 56, text: '' }]);
-    expect(scenario.world.reached.has('remote-read-failed DAMAGED_LOG')).toBe(true);
+    expect(scenario.world.reached.has('remote-read-failed CORRUPT_LOG')).toBe(true);
   });
 
   it('return the local partitions of a fetch while the bucket hangs', async () => {
@@ -202,7 +202,7 @@ describe('uploads', () => {
     const { world, cluster, admin, run, replica, send, upload, untilRemote, read } = scenario;
     await upload('a');
     cluster.bucket.behavior = () => forbidden;
-    await run(admin.elect(target, { leader: 3 }));
+    await run(admin.electLeader(target, { leader: 3 }));
     await scenario.until(() => replica(3)?.isLeader === true);
     await send('b');
     await world.time.advance(2_000);
@@ -260,7 +260,7 @@ describe('uploads', () => {
     const original = new Map(objects);
     objects.clear();
     await run(admin.createTopic({ name: 'u', assignment: [[3]], config: tiered }));
-    await run(admin.elect(target, { leader: 3 }));
+    await run(admin.electLeader(target, { leader: 3 }));
     await until(() => replica(3)?.isLeader === true);
     await send('b');
     await world.time.advance(1_000);
@@ -301,7 +301,7 @@ describe('uploads', () => {
     await upload('a');
     cluster.bucket.objects.delete(`manifests/${topicId}/0`);
     await send('b');
-    await until(() => world.reached.has('remote-upload-failed DAMAGED_LOG'));
+    await until(() => world.reached.has('remote-upload-failed CORRUPT_LOG'));
     expect(replica(2)?.log.remote?.uploadStatus?.problem).toContain('is missing');
     expect(replica(2)?.localStartOffset).toBe(1);
   });
@@ -312,7 +312,7 @@ describe('a replica that lacks the uploaded records', () => {
     const scenario = await start([2]);
     const { admin, run, until, replica, upload } = scenario;
     await upload('a');
-    await run(admin.reassign(target, [3]));
+    await run(admin.reassignPartition(target, [3]));
     await until(() => replica(3)?.isLeader === true);
     expect(await knowsFirstBatch(scenario, 3)).toBe(true);
   });
@@ -326,7 +326,7 @@ describe('a replica that lacks the uploaded records', () => {
     cluster.node(3)?.start();
     cluster.bucket.behavior = () => forbidden;
     await world.time.advance(3_000);
-    await run(admin.elect(target, { unclean: true }));
+    await run(admin.electLeader(target, { unclean: true }));
     await until(() => replica(3)?.log.remote?.uploadStatus?.problem !== undefined);
     expect(replica(3)?.isLeader).toBe(false);
 

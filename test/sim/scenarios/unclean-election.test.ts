@@ -98,7 +98,10 @@ describe('a read with an end offset from the log end or beyond after an unclean 
       first.kill();
       second.start();
       await world.sleep(2_000);
-      await client.admin.elect({ topic: 't', partition: 0 }, { leader: second.id, unclean: true });
+      await client.admin.electLeader(
+        { topic: 't', partition: 0 },
+        { leader: second.id, unclean: true },
+      );
       await write(later);
     };
     await time.complete(truncate(), 60_000);
@@ -184,7 +187,10 @@ describe('a corrupt replica that is the last one left', () => {
     expect(leaderNow()).toBeUndefined();
 
     const partition = { topic: 't', partition: 0 };
-    const elected = await time.complete(client.admin.elect(partition, { unclean: true }), 30_000);
+    const elected = await time.complete(
+      client.admin.electLeader(partition, { unclean: true }),
+      30_000,
+    );
     expect(elected.candidates).toMatchObject([
       { node: damaged.id, suspect: true, storedEnd: BigInt(records - 1) },
     ]);
@@ -213,7 +219,7 @@ describe('a replica whose log starts beyond the end of the new leader', () => {
       cluster.node(2)?.kill();
       cluster.node(3)?.start();
       await world.time.advance(3_000);
-      await run(client.admin.elect(target, { unclean: true }));
+      await run(client.admin.electLeader(target, { unclean: true }));
       cluster.node(2)?.start();
       await world.time.advance(3_000);
 

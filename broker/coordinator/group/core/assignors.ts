@@ -21,7 +21,7 @@ export interface AssignableTopic {
 
 /** A member as the assignors see it. */
 export interface Candidate {
-  readonly member: string;
+  readonly memberId: string;
   /**
    * The static member ID, which keeps the sort position stable across restarts. Empty for a dynamic
    * member.
@@ -46,8 +46,8 @@ export function assign(assignor: AssignorName, candidates: readonly Candidate[])
   return assignor === 'range' ? assignRange(ordered) : assignUniform(ordered);
 }
 
-function sortKey({ instanceId, member }: Candidate): string {
-  return instanceId === '' ? member : instanceId;
+function sortKey({ instanceId, memberId }: Candidate): string {
+  return instanceId === '' ? memberId : instanceId;
 }
 
 /**
@@ -60,19 +60,20 @@ function assignRange(candidates: readonly Candidate[]): Targets {
     string,
     { readonly topic: AssignableTopic; readonly members: string[] }
   >();
-  for (const { member, topics } of candidates) {
-    targets.set(member, new Set());
+  for (const { memberId, topics } of candidates) {
+    targets.set(memberId, new Set());
     for (const topic of topics) {
       const entry = subscribers.get(topic.topicId) ?? { topic, members: [] };
       subscribers.set(topic.topicId, entry);
-      entry.members.push(member);
+      entry.members.push(memberId);
     }
   }
   for (const { topic, members } of subscribers.values()) {
-    members.forEach((member, index) => {
+    members.forEach((memberId, index) => {
       const from = Math.ceil((index * topic.partitions) / members.length);
       const to = Math.ceil(((index + 1) * topic.partitions) / members.length);
-      for (let at = from; at < to; at++) targets.get(member)?.add(partitionKey(topic.topicId, at));
+      for (let at = from; at < to; at++)
+        targets.get(memberId)?.add(partitionKey(topic.topicId, at));
     });
   }
   return targets;
@@ -117,7 +118,7 @@ function assignUniform(candidates: readonly Candidate[]): Targets {
   balance(assignees);
   return new Map(
     assignees.map(({ candidate, assigned }) => [
-      candidate.member,
+      candidate.memberId,
       new Set([...assigned.values()].flatMap((keys) => [...keys])),
     ]),
   );

@@ -38,7 +38,7 @@ export interface ClassicJoin extends Omit<ClassicMember, 'assignment'> {
 
 /** The sender of a request, and the generation that it believes to be current. */
 export interface ClassicSender {
-  readonly member: string;
+  readonly memberId: string;
   readonly instanceId?: string | undefined;
   readonly generation: number;
 }
@@ -94,11 +94,11 @@ export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided
   const head = classicHead(group);
   const records: GroupRecord[] = [];
   const phase = needsRebalance(head, previous, join) ? 'joining' : head.phase;
-  const leader = head.leader === previous?.member ? join.member : head.leader;
+  const leader = head.leader === previous?.memberId ? join.memberId : head.leader;
   if (phase !== head.phase || leader !== head.leader || protocolType !== head.protocolType)
     records.push(headRecord(group, { phase, leader, protocolType }));
   if (previous !== undefined && isNew)
-    records.push({ kind: 'member-removed', group: group.group, member: previous.member });
+    records.push({ kind: 'member-removed', group: group.group, memberId: previous.memberId });
   if (previous === undefined || !isUnchanged(previous, join))
     records.push({ kind: 'classic-member', group: group.group, member });
   return decided(records);
@@ -112,10 +112,10 @@ export function decideGeneration(group: GroupState, joined: Arrived, isOverdue: 
   const head = classicHead(group);
   if (head.phase !== 'joining') return decided([]);
   const members = [...group.classicMembers.values()];
-  const first = members.find(({ member }) => joined.has(member));
-  const isComplete = members.every(({ member }) => joined.has(member));
+  const first = members.find(({ memberId }) => joined.has(memberId));
+  const isComplete = members.every(({ memberId }) => joined.has(memberId));
   if (first === undefined || !(isComplete || isOverdue)) return decided([]);
-  const leader = joined.has(head.leader) ? head.leader : first.member;
+  const leader = joined.has(head.leader) ? head.leader : first.memberId;
   const next = { phase: 'syncing', leader, protocol: electProtocol(members) } as const;
   return decided([headRecord(group, next, group.generation + 1)]);
 }
@@ -134,7 +134,7 @@ export function decideSync(group: GroupState, sync: ClassicSync): Decided | Reje
       'INCONSISTENT_GROUP_PROTOCOL',
       `the group uses protocol "${protocol}" of type "${protocolType}"`,
     );
-  if (phase === 'stable' || sync.member !== leader) return decided([]);
+  if (phase === 'stable' || sync.memberId !== leader) return decided([]);
   const bytes = totalLength([...sync.assignments.values()]);
   if (bytes > maxAssignmentBytes)
     return rejected(
@@ -143,7 +143,7 @@ export function decideSync(group: GroupState, sync: ClassicSync): Decided | Reje
     );
   const records = [headRecord(group, { phase: 'stable' })];
   for (const member of group.classicMembers.values()) {
-    const assignment = sync.assignments.get(member.member) ?? noBytes;
+    const assignment = sync.assignments.get(member.memberId) ?? noBytes;
     if (assignment.equals(member.assignment)) continue;
     records.push({
       kind: 'classic-member',
@@ -163,7 +163,7 @@ export function decideClassicRemoval(group: GroupState, members: ReadonlySet<str
       : headRecord(group, { phase: 'stable', protocol: '', leader: '' }, group.generation + 1);
   const removals = Array.from(
     members,
-    (member): GroupRecord => ({ kind: 'member-removed', group: group.group, member }),
+    (memberId): GroupRecord => ({ kind: 'member-removed', group: group.group, memberId }),
   );
   return decided([head, ...removals]);
 }
@@ -181,11 +181,11 @@ export function addedBytes(
   let bytes = 0;
   for (const record of records) {
     if (record.kind === 'member-removed')
-      bytes -= storedBytes(group, classicMembers.get(record.member));
+      bytes -= storedBytes(group, classicMembers.get(record.memberId));
     if (record.kind === 'classic-member')
       bytes +=
         storedBytes(group, record.member) -
-        storedBytes(group, classicMembers.get(record.member.member));
+        storedBytes(group, classicMembers.get(record.member.memberId));
   }
   return bytes;
 }
@@ -217,8 +217,10 @@ export function phaseTimeoutMs(group: GroupState): number {
 export function lateMembers(group: GroupState, arrived: Arrived): string[] {
   const keepsStatic = classicHead(group).phase === 'joining';
   return [...group.classicMembers.values()]
-    .filter(({ member, instanceId }) => !arrived.has(member) && !(keepsStatic && instanceId !== ''))
-    .map(({ member }) => member);
+    .filter(
+      ({ memberId, instanceId }) => !arrived.has(memberId) && !(keepsStatic && instanceId !== ''),
+    )
+    .map(({ memberId }) => memberId);
 }
 
 /** Rejects a request unless it comes from a member, in the current generation. */
@@ -258,7 +260,9 @@ function needsRebalance(
   if (previous === undefined || join.protocolType !== head.protocolType) return true;
   // A leader rejoins to ask for a rebalance, for example when a topic has gained partitions.
   if (!join.isNew)
-    return !isUnchanged(previous, join) || (head.phase === 'stable' && head.leader === join.member);
+    return (
+      !isUnchanged(previous, join) || (head.phase === 'stable' && head.leader === join.memberId)
+    );
   // A static member has restarted. An assignment in progress would be for its old member ID.
   if (head.phase !== 'stable' || protocolMetadata(join, head.protocol) === undefined) return true;
   // Its metadata always differs after a restart, so only the topics are compared.
@@ -270,7 +274,7 @@ function needsRebalance(
 
 function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
   return (
-    previous.member === join.member &&
+    previous.memberId === join.memberId &&
     previous.sessionTimeoutMs === join.sessionTimeoutMs &&
     previous.rebalanceTimeoutMs === join.rebalanceTimeoutMs &&
     previous.protocols.length === join.protocols.length &&
@@ -283,10 +287,11 @@ function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
 
 function metadataBytes(
   group: string,
-  { member, instanceId, clientId, protocols }: Omit<ClassicMember, 'assignment'>,
+  { memberId, instanceId, clientId, protocols }: Omit<ClassicMember, 'assignment'>,
 ): number {
   let bytes =
-    overheadBytes.member + Buffer.byteLength(JSON.stringify([group, member, instanceId, clientId]));
+    overheadBytes.member +
+    Buffer.byteLength(JSON.stringify([group, memberId, instanceId, clientId]));
   for (const { name, metadata } of protocols)
     bytes += overheadBytes.protocol + Buffer.byteLength(name) + metadata.length;
   return bytes;

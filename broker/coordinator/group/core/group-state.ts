@@ -51,7 +51,7 @@ export interface PendingOffsets {
 
 /** A group member. Any change rewrites the whole member as one record. */
 export interface Member {
-  readonly member: string;
+  readonly memberId: string;
   /** The static member ID (Kafka's `group.instance.id`). Empty for a dynamic member. */
   readonly instanceId: string;
   readonly clientId: string;
@@ -91,7 +91,8 @@ export interface ClassicHead {
 }
 
 /** A member of Kafka's classic protocol. Its metadata and assignment are opaque. */
-export interface ClassicMember extends Pick<Member, 'member' | 'instanceId' | 'sessionTimeoutMs'> {
+export interface ClassicMember
+  extends Pick<Member, 'memberId' | 'instanceId' | 'sessionTimeoutMs'> {
   readonly clientId: string;
   readonly clientHost: string;
   /** How long the member may take to rejoin once a rebalance has begun. */
@@ -104,7 +105,7 @@ export interface ClassicMember extends Pick<Member, 'member' | 'instanceId' | 's
 
 /** A worker of a queue. Its assignment is not stored, because it is not exclusive. */
 export interface ShareMember
-  extends Pick<ClassicMember, 'member' | 'clientId' | 'clientHost' | 'sessionTimeoutMs'> {
+  extends Pick<ClassicMember, 'memberId' | 'clientId' | 'clientHost' | 'sessionTimeoutMs'> {
   /** Distinct names, in sorted order. */
   readonly topics: readonly string[];
 }
@@ -153,7 +154,7 @@ export type GroupRecord =
   | { readonly kind: 'member'; readonly group: string; readonly member: Member }
   | { readonly kind: 'classic-member'; readonly group: string; readonly member: ClassicMember }
   | { readonly kind: 'share-member'; readonly group: string; readonly member: ShareMember }
-  | { readonly kind: 'member-removed'; readonly group: string; readonly member: string }
+  | { readonly kind: 'member-removed'; readonly group: string; readonly memberId: string }
   | {
       readonly kind: 'offset';
       readonly group: string;
@@ -204,18 +205,18 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.classic = record.classic;
       return;
     case 'member':
-      group.members.set(record.member.member, record.member);
+      group.members.set(record.member.memberId, record.member);
       return;
     case 'classic-member':
-      group.classicMembers.set(record.member.member, record.member);
+      group.classicMembers.set(record.member.memberId, record.member);
       return;
     case 'share-member':
-      group.shareMembers.set(record.member.member, record.member);
+      group.shareMembers.set(record.member.memberId, record.member);
       return;
     case 'member-removed':
-      group.members.delete(record.member);
-      group.classicMembers.delete(record.member);
-      group.shareMembers.delete(record.member);
+      group.members.delete(record.memberId);
+      group.classicMembers.delete(record.memberId);
+      group.shareMembers.delete(record.memberId);
       break;
     case 'offset':
       group.offsets.set(record.partition, record.offset);

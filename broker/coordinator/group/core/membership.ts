@@ -48,7 +48,7 @@ export interface Decided {
 }
 
 export interface JoinRequest {
-  readonly member: string;
+  readonly memberId: string;
   readonly instanceId: string;
   readonly clientId: string;
   readonly subscription: Subscription;
@@ -62,7 +62,7 @@ export interface JoinRequest {
 
 /** The partitions that a member owns after applying the assignment of `generation`. */
 export interface OwnedReport {
-  readonly member: string;
+  readonly memberId: string;
   readonly generation: number;
   readonly partitions: ReadonlySet<PartitionKey>;
 }
@@ -73,7 +73,7 @@ export interface MembershipOptions {
    */
   readonly deferRebalance?: boolean;
   /** Whether a member was loaded from the log and has not connected to this coordinator yet. */
-  readonly isAwaited?: (member: string) => boolean;
+  readonly isAwaited?: (memberId: string) => boolean;
   /** False if another broker may have become the coordinator, so this state may be outdated. */
   readonly isLeaseHeld?: boolean;
 }
@@ -142,32 +142,32 @@ export function decideJoin(
   const isBehind = request.generation > current.generation;
   const group = isBehind ? { ...current, generation: request.generation } : current;
   const draft = createDraft(group);
-  const known = group.members.get(request.member);
+  const known = group.members.get(request.memberId);
   const previous = known ?? findStaticMember(group.members, request.instanceId);
   if (known !== undefined && !isBehind && isUnchanged(known, request)) return decided([]);
   // The joiner is a former member, and its instance was taken over while it was disconnected.
   if (known === undefined && previous !== undefined && request.generation > 0) {
     if (!isLeaseHeld) return leaseLost;
-    return isAwaited?.(previous.member) ? instanceContested : memberReplaced;
+    return isAwaited?.(previous.memberId) ? instanceContested : memberReplaced;
   }
-  if (previous !== undefined) draft.members.delete(previous.member);
+  if (previous !== undefined) draft.members.delete(previous.memberId);
   const member: Member = {
-    member: request.member,
+    memberId: request.memberId,
     instanceId: request.instanceId,
     clientId: request.clientId,
     subscription: request.subscription,
     sessionTimeoutMs: request.sessionTimeoutMs,
-    held: inheritPartitions(group, previous, request.member),
+    held: inheritPartitions(group, previous, request.memberId),
     target: previous?.target ?? new Set(),
     polling: request.polling,
   };
-  draft.members.set(request.member, member);
+  draft.members.set(request.memberId, member);
   draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
   if (group.members.size === 0) draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
   // Never defer a subscription change: the member would briefly be assigned its old topics.
   const isDeferred = deferRebalance && (previous === undefined || !draft.needsNewTargets);
   if (draft.needsNewTargets && awaitsPatterns(draft, catalog))
-    draft.members.set(request.member, { ...member, target: new Set() });
+    draft.members.set(request.memberId, { ...member, target: new Set() });
   const records = isDeferred ? diffToRecords(group, draft) : reconcile(group, draft, catalog);
   const mayBeFull =
     isDeferred || countTargetPartitions(draft.members.values()) >= maxGroupPartitions;
@@ -191,8 +191,8 @@ export function decideRemoval(
   { deferRebalance = false }: MembershipOptions = {},
 ): Decided {
   const draft = createDraft(group);
-  for (const member of members)
-    draft.needsNewTargets = draft.members.delete(member) || draft.needsNewTargets;
+  for (const memberId of members)
+    draft.needsNewTargets = draft.members.delete(memberId) || draft.needsNewTargets;
   if (!draft.needsNewTargets) return decided([]);
   return decided(deferRebalance ? diffToRecords(group, draft) : reconcile(group, draft, catalog));
 }
@@ -203,7 +203,7 @@ export function decideRemoval(
  * assignment.
  */
 export function decideOwned(group: GroupState, owned: OwnedReport): Decided {
-  const member = group.members.get(owned.member);
+  const member = group.members.get(owned.memberId);
   if (member === undefined) return decided([]);
   const released: PartitionKey[] = [];
   for (const [key, { revoked }] of member.held) {
@@ -215,7 +215,7 @@ export function decideOwned(group: GroupState, owned: OwnedReport): Decided {
   const held = new Map(member.held);
   for (const key of released) held.delete(key);
   const draft = createDraft(group);
-  draft.members.set(member.member, { ...member, held });
+  draft.members.set(member.memberId, { ...member, held });
   return decided(reassignReleased(group, draft, released));
 }
 
@@ -241,21 +241,21 @@ export function checkGroupType(group: GroupState, type: GroupType): Rejection | 
 }
 
 /** Finds the sender of a Kafka request, unless it was removed or its instance was taken over. */
-export function identify<Found extends Pick<Member, 'member' | 'instanceId'>>(
+export function identify<Found extends Pick<Member, 'memberId' | 'instanceId'>>(
   members: ReadonlyMap<string, Found>,
   {
-    member,
+    memberId,
     instanceId = '',
-  }: { readonly member: string; readonly instanceId?: string | undefined },
+  }: { readonly memberId: string; readonly instanceId?: string | undefined },
 ): Found | Rejection {
-  const found = members.get(member);
+  const found = members.get(memberId);
   if (found !== undefined && (instanceId === '' || instanceId === found.instanceId)) return found;
   return findStaticMember(members, instanceId) === undefined ? unknownMember : instanceFenced;
 }
 
 function validateJoin(group: GroupState, request: JoinRequest): string | undefined {
   const { subscription, sessionTimeoutMs, assignor } = request;
-  if (request.member === '') return 'the member ID must not be empty';
+  if (request.memberId === '') return 'the member ID must not be empty';
   // Kafka's clients stay in the group while they subscribe to nothing.
   if (subscription.topics.length === 0 && subscription.pattern === '' && !request.polling)
     return 'a member must subscribe to at least one topic or to a pattern';
@@ -267,7 +267,7 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
     return `invalid session timeout ${sessionTimeoutMs} ms; expected ${sessionTimeoutRangeMs.min} to ${sessionTimeoutRangeMs.max}`;
   if (request.generation > Math.max(maxGeneration, group.generation))
     return `invalid generation ${request.generation}; expected at most ${maxGeneration}`;
-  const known = group.members.get(request.member);
+  const known = group.members.get(request.memberId);
   if (
     known &&
     known.instanceId !== request.instanceId &&
@@ -294,17 +294,17 @@ export function validateTopicNames(topics: readonly string[]): string | undefine
 function groupNameBytes(group: GroupState, request: JoinRequest): number {
   let bytes = memberNameBytes(request);
   for (const other of group.members.values())
-    if (other.member !== request.member) bytes += memberNameBytes(other);
+    if (other.memberId !== request.memberId) bytes += memberNameBytes(other);
   return bytes;
 }
 
 function memberNameBytes({
-  member,
+  memberId,
   instanceId,
   clientId,
   subscription,
 }: Member | JoinRequest): number {
-  const names = [member, instanceId, clientId, subscription.pattern, ...subscription.topics];
+  const names = [memberId, instanceId, clientId, subscription.pattern, ...subscription.topics];
   if (subscription.subscriber !== undefined) names.push(JSON.stringify(subscription.subscriber));
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
@@ -331,10 +331,10 @@ function parseAssignor(name: string): AssignorName | undefined {
 function inheritPartitions(
   group: GroupState,
   previous: Member | undefined,
-  member: string,
+  memberId: string,
 ): ReadonlyMap<PartitionKey, Ownership> {
   if (previous === undefined) return new Map();
-  if (previous.member === member) return previous.held;
+  if (previous.memberId === memberId) return previous.held;
   const assignedGeneration = group.generation + 1;
   const held = new Map<PartitionKey, Ownership>();
   for (const [key, { revoked }] of previous.held)

@@ -18,7 +18,7 @@ import { discardPending, holdOffsets } from './pending-offsets.ts';
 
 export interface Commit {
   /** Empty for a commit from outside the group, such as an offset reset. */
-  readonly member: string;
+  readonly memberId: string;
   /** The static member ID, if a Kafka client sent one. */
   readonly instanceId?: string | undefined;
   /** The group's generation as the member knows it. For a KIP-848 member, its member epoch. */
@@ -123,7 +123,7 @@ function commitFence(
   group: GroupState,
   commit: Commit,
 ): (partition: PartitionKey) => ErrorCode | undefined {
-  if (commit.member === '') {
+  if (commit.memberId === '') {
     const isBlocked = memberCount(group) > 0 && commit.transaction === undefined;
     return () => (isBlocked ? 'GROUP_NOT_EMPTY' : undefined);
   }

@@ -29,7 +29,7 @@ import { createDraft, reassignReleased, type TopicCatalog } from './reconcile.ts
 
 /** A heartbeat. A field is undefined if it has not changed since the previous one. */
 export interface Poll {
-  readonly member: string;
+  readonly memberId: string;
   readonly instanceId: string;
   /** The member's epoch, or one of `pollEpochs`. */
   readonly epoch: number;
@@ -88,11 +88,11 @@ function checkFirstPoll(group: GroupState, poll: Poll): Rejection | undefined {
       'the first heartbeat must have a rebalance timeout, and topic names or a pattern',
     );
   const holder = findStaticMember(group.members, poll.instanceId);
-  if (holder === undefined || holder.member === poll.member || holder.polling?.isAway)
+  if (holder === undefined || holder.memberId === poll.memberId || holder.polling?.isAway)
     return undefined;
   return rejected(
     'UNRELEASED_INSTANCE_ID',
-    `instance ID "${poll.instanceId}" belongs to member "${holder.member}" until it leaves or times out`,
+    `instance ID "${poll.instanceId}" belongs to member "${holder.memberId}" until it leaves or times out`,
   );
 }
 
@@ -101,12 +101,12 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
   const isAway = poll.epoch === pollEpochs.away;
   if (!isAway && (poll.topics ?? poll.pattern ?? poll.rebalanceTimeoutMs) === undefined)
     return undefined;
-  const known = group.members.get(poll.member);
+  const known = group.members.get(poll.memberId);
   const previous = poll.epoch === pollEpochs.join ? undefined : known?.subscription;
   // A client unsubscribes as it shuts down, which must not cost a static member its partitions.
   const { topics, pattern, subscriber } = isAway && previous ? previous : poll;
   return {
-    member: poll.member,
+    memberId: poll.memberId,
     instanceId: known?.instanceId ?? poll.instanceId,
     clientId: poll.clientId,
     subscription: {
@@ -129,7 +129,7 @@ export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefin
 
 /** Frees the member's revoked partitions and advances its epoch, unless it may still own one. */
 export function decideProgress(group: GroupState, poll: Poll): Decided {
-  const member = group.members.get(poll.member);
+  const member = group.members.get(poll.memberId);
   if (member?.polling === undefined) return decided([]);
   const { epoch } = member.polling;
   const ownsNothing = poll.epoch <= pollEpochs.join;
@@ -151,7 +151,7 @@ export function decideProgress(group: GroupState, poll: Poll): Decided {
     previousEpoch: Math.max(0, poll.epoch),
   };
   const draft = createDraft(group);
-  draft.members.set(member.member, { ...member, held, polling });
+  draft.members.set(member.memberId, { ...member, held, polling });
   return decided(reassignReleased(group, draft, released));
 }
 

@@ -79,7 +79,7 @@ export function awaitsPatterns({ members }: Draft, catalog: TopicCatalog): boole
 
 function computeTargets(draft: Draft, catalog: TopicCatalog): void {
   const candidates = Array.from(draft.members.values(), (member) => ({
-    member: member.member,
+    memberId: member.memberId,
     instanceId: member.instanceId,
     topics: catalog.resolve(member.subscription),
     target: member.target,
@@ -151,8 +151,9 @@ export function diffToRecords(group: GroupState, draft: Draft): GroupRecord[] {
   const generation = group.generation + 1;
   const records: GroupRecord[] = [];
   const name = group.group;
-  for (const member of group.members.keys())
-    if (!draft.members.has(member)) records.push({ kind: 'member-removed', group: name, member });
+  for (const memberId of group.members.keys())
+    if (!draft.members.has(memberId))
+      records.push({ kind: 'member-removed', group: name, memberId });
   for (const [key, member] of draft.members)
     if (group.members.get(key) !== member) records.push({ kind: 'member', group: name, member });
   if (records.length === 0 && draft.assignor === group.assignor) return [];

@@ -54,9 +54,9 @@ export function expiredMembers(
     share: group.shareMembers,
   };
   for (const member of byType[groupType(group)].values()) {
-    const session = sessions.get(member.member);
+    const session = sessions.get(member.memberId);
     if (session !== undefined && sessionEndsAt(member, session) <= nowMs)
-      expired.push(member.member);
+      expired.push(member.memberId);
   }
   return expired;
 }

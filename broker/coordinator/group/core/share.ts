@@ -42,7 +42,7 @@ export function decideShareHeartbeat(
 ): Decided | Rejection {
   const conflict = checkGroupType(group, 'share');
   if (conflict !== undefined) return conflict;
-  const known = group.shareMembers.get(heartbeat.member);
+  const known = group.shareMembers.get(heartbeat.memberId);
   const { mayJoin, topics = known?.topics, ...identity } = heartbeat;
   if (known === undefined && !mayJoin) return unknownMember;
   if (topics === undefined)
@@ -66,16 +66,16 @@ function isUnchanged(before: ShareMember, after: ShareMember): boolean {
 
 function checkSize(
   { group, shareMembers }: GroupState,
-  { member, topics }: ShareMember,
+  { memberId, topics }: ShareMember,
 ): Rejection | undefined {
-  if (!shareMembers.has(member) && shareMembers.size >= maxMembers)
+  if (!shareMembers.has(memberId) && shareMembers.size >= maxMembers)
     return rejected(
       'GROUP_MAX_SIZE_REACHED',
       `queue "${group}" has reached the limit of ${maxMembers} workers`,
     );
   let subscriptions = topics.length;
   for (const other of shareMembers.values())
-    if (other.member !== member) subscriptions += other.topics.length;
+    if (other.memberId !== memberId) subscriptions += other.topics.length;
   if (subscriptions <= maxSubscriptions) return undefined;
   return rejected(
     'GROUP_MAX_SIZE_REACHED',
@@ -85,10 +85,10 @@ function checkSize(
 
 export function rankSubscribers(members: Iterable<ShareMember>): SubscriberRanks {
   const byTopic = new Map<string, Map<string, number>>();
-  for (const { member, topics } of members)
+  for (const { memberId, topics } of members)
     for (const topic of topics) {
       const ranks = byTopic.get(topic) ?? new Map<string, number>();
-      byTopic.set(topic, ranks.set(member, ranks.size));
+      byTopic.set(topic, ranks.set(memberId, ranks.size));
     }
   return byTopic;
 }

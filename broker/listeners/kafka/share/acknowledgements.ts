@@ -1,4 +1,4 @@
-import type { Acknowledgement, Disposition } from '../../../../proto/model/delivery.ts';
+import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
 import { type Offset, offset } from '../../../../proto/model/offset.ts';
 import { type KafkaError, kafkaError } from '../errors.ts';
 
@@ -10,30 +10,36 @@ export interface AcknowledgementBatch {
 }
 
 /** By Kafka's type. Type 0 is a gap: an acquired offset at which the client found no record. */
-const dispositions: readonly Disposition[] = ['accept', 'accept', 'release', 'reject', 'renew'];
+const acknowledgeTypes: readonly AcknowledgeType[] = [
+  'accept',
+  'accept',
+  'release',
+  'reject',
+  'renew',
+];
 
 /** Converts one partition's batches to ranges, and merges neighbours of the same type. */
 export function decodeAcknowledgements(
   batches: readonly AcknowledgementBatch[],
 ): Acknowledgement[] | KafkaError {
-  const ranges: { firstOffset: Offset; lastOffset: Offset; disposition: Disposition }[] = [];
+  const ranges: { firstOffset: Offset; lastOffset: Offset; type: AcknowledgeType }[] = [];
   for (const batch of batches) {
     const problem = validateBatch(batch, ranges.at(-1)?.lastOffset ?? -1);
     if (problem !== undefined) return kafkaError('INVALID_REQUEST', problem);
-    for (const [index, type] of batch.acknowledgeTypes.entries()) {
-      const disposition = dispositions[type];
-      if (disposition === undefined)
+    for (const [index, code] of batch.acknowledgeTypes.entries()) {
+      const type = acknowledgeTypes[code];
+      if (type === undefined)
         return kafkaError(
           'INVALID_REQUEST',
-          `unknown acknowledgement type ${type}; expected 0 to 4`,
+          `unknown acknowledgement type ${code}; expected 0 to 4`,
         );
       const firstOffset = offset(batch.firstOffset + index);
       const lastOffset =
         batch.acknowledgeTypes.length === 1 ? offset(batch.lastOffset) : firstOffset;
       const previous = ranges.at(-1);
-      if (previous?.disposition === disposition && previous.lastOffset + 1 === firstOffset)
+      if (previous?.type === type && previous.lastOffset + 1 === firstOffset)
         previous.lastOffset = lastOffset;
-      else ranges.push({ firstOffset, lastOffset, disposition });
+      else ranges.push({ firstOffset, lastOffset, type });
     }
   }
   return ranges;

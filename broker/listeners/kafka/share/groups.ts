@@ -80,8 +80,8 @@ function toShareGroup(groupId: string, members: readonly AssignedShareMember[]):
     groupEpoch: epochs.joined,
     assignmentEpoch: epochs.joined,
     assignorName: 'simple',
-    members: members.map(({ member, clientId, clientHost, topics, assigned }) => ({
-      memberId: member,
+    members: members.map(({ memberId, clientId, clientHost, topics, assigned }) => ({
+      memberId,
       memberEpoch: epochs.joined,
       clientId,
       clientHost: `/${clientHost}`,

@@ -825,7 +825,7 @@ export const PartitionDescription = {
 /** The replication progress of one replica. */
 export interface ReplicaProgress {
   readonly nodeId: NodeId;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
   /** The end of the durable part of the log. Until a follower reaches the start of the leader's
    * epoch it does not report this, and its log end offset is given instead. */
   readonly storedEnd: Offset;
@@ -839,7 +839,7 @@ export interface ReplicaProgress {
 export const ReplicaProgress = {
   write(message: ReplicaProgress, writer: Writer): Writer {
     if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
-    if (message.logEnd !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logEnd);
+    if (message.logEndOffset !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logEndOffset);
     if (message.storedEnd !== 0) writeVarint64(writer.uint32(24), 'uint64', message.storedEnd);
     if (message.highWatermark !== 0) writeVarint64(writer.uint32(32), 'uint64', message.highWatermark);
     if (message.lagBytes !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.lagBytes);
@@ -851,7 +851,7 @@ export const ReplicaProgress = {
   },
   read(reader: Reader, end: number): ReplicaProgress {
     let nodeId_: NodeId = 0 as NodeId;
-    let logEnd_: Offset = 0 as Offset;
+    let logEndOffset_: Offset = 0 as Offset;
     let storedEnd_: Offset = 0 as Offset;
     let highWatermark_: Offset = 0 as Offset;
     let lagBytes_: number | undefined = undefined;
@@ -860,7 +860,7 @@ export const ReplicaProgress = {
       const tag = reader.tag();
       switch (tag) {
         case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
-        case 16: logEnd_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_end'), 'log_end'); break;
+        case 16: logEndOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_end_offset'), 'log_end_offset'); break;
         case 24: storedEnd_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'stored_end'), 'stored_end'); break;
         case 32: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
         case 40: lagBytes_ = readVarint64(reader, 'uint64', 'lag_bytes'); break;
@@ -869,7 +869,7 @@ export const ReplicaProgress = {
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, logEnd: logEnd_, storedEnd: storedEnd_, highWatermark: highWatermark_, lagBytes: lagBytes_, lagMs: lagMs_ };
+    return { nodeId: nodeId_, logEndOffset: logEndOffset_, storedEnd: storedEnd_, highWatermark: highWatermark_, lagBytes: lagBytes_, lagMs: lagMs_ };
   },
   decode(bytes: Uint8Array): ReplicaProgress {
     return decodeMessage('ReplicaProgress', bytes, (reader) => ReplicaProgress.read(reader, reader.len));
@@ -1339,7 +1339,7 @@ export const TopicLogs = {
 
 export interface LogDescription {
   readonly partition: PartitionNumber;
-  readonly logStart: Offset;
+  readonly logStartOffset: Offset;
   /** Absent on a follower, and on a new leader that has not established it yet. */
   readonly highWatermark?: Offset | undefined;
   /** The size on the broker's disk. */
@@ -1351,7 +1351,7 @@ export interface LogDescription {
 export const LogDescription = {
   write(message: LogDescription, writer: Writer): Writer {
     if (message.partition !== 0) writer.uint32(8).uint32(message.partition);
-    if (message.logStart !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logStart);
+    if (message.logStartOffset !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logStartOffset);
     if (message.highWatermark !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.highWatermark);
     if (message.sizeBytes !== 0) writeVarint64(writer.uint32(32), 'uint64', message.sizeBytes);
     if (message.remote !== undefined) RemoteLogDescription.write(message.remote, writer.uint32(42).fork()).ldelim();
@@ -1362,7 +1362,7 @@ export const LogDescription = {
   },
   read(reader: Reader, end: number): LogDescription {
     let partition_: PartitionNumber = 0 as PartitionNumber;
-    let logStart_: Offset = 0 as Offset;
+    let logStartOffset_: Offset = 0 as Offset;
     let highWatermark_: Offset | undefined = undefined;
     let sizeBytes_: number = 0;
     let remote_: RemoteLogDescription | undefined = undefined;
@@ -1370,7 +1370,7 @@ export const LogDescription = {
       const tag = reader.tag();
       switch (tag) {
         case 8: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
-        case 16: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
+        case 16: logStartOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start_offset'), 'log_start_offset'); break;
         case 24: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
         case 32: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
         case 42: remote_ = RemoteLogDescription.read(reader, beginNested(reader)); break;
@@ -1378,7 +1378,7 @@ export const LogDescription = {
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, logStart: logStart_, highWatermark: highWatermark_, sizeBytes: sizeBytes_, remote: remote_ };
+    return { partition: partition_, logStartOffset: logStartOffset_, highWatermark: highWatermark_, sizeBytes: sizeBytes_, remote: remote_ };
   },
   decode(bytes: Uint8Array): LogDescription {
     return decodeMessage('LogDescription', bytes, (reader) => LogDescription.read(reader, reader.len));
@@ -2195,7 +2195,7 @@ export const WatchEventsResponse = {
 export interface JournalEvent {
   readonly sequence: number;
   /** Epoch milliseconds, by the clock of the node that recorded the event. */
-  readonly wallMs: number;
+  readonly timestampMs: number;
   /** Such as "leader-elected", "isr-changed" or "broker-fenced". */
   readonly kind: string;
   /** Such as "orders/3" or "broker 2". */
@@ -2208,7 +2208,7 @@ export interface JournalEvent {
 export const JournalEvent = {
   write(message: JournalEvent, writer: Writer): Writer {
     if (message.sequence !== 0) writeVarint64(writer.uint32(8), 'uint64', message.sequence);
-    if (message.wallMs !== 0) writeVarint64(writer.uint32(16), 'int64', message.wallMs);
+    if (message.timestampMs !== 0) writeVarint64(writer.uint32(16), 'int64', message.timestampMs);
     if (message.kind.length > 0) writer.uint32(26).string(message.kind);
     if (message.subject.length > 0) writer.uint32(34).string(message.subject);
     if (message.reason.length > 0) writer.uint32(42).string(message.reason);
@@ -2221,7 +2221,7 @@ export const JournalEvent = {
   },
   read(reader: Reader, end: number): JournalEvent {
     let sequence_: number = 0;
-    let wallMs_: number = 0;
+    let timestampMs_: number = 0;
     let kind_: string = '';
     let subject_: string = '';
     let reason_: string = '';
@@ -2231,7 +2231,7 @@ export const JournalEvent = {
       const tag = reader.tag();
       switch (tag) {
         case 8: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
-        case 16: wallMs_ = readVarint64(reader, 'int64', 'wall_ms'); break;
+        case 16: timestampMs_ = readVarint64(reader, 'int64', 'timestamp_ms'); break;
         case 26: kind_ = countValue(reader.string()); break;
         case 34: subject_ = countValue(reader.string()); break;
         case 42: reason_ = countValue(reader.string()); break;
@@ -2250,7 +2250,7 @@ export const JournalEvent = {
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
+    return { sequence: sequence_, timestampMs: timestampMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
   },
   decode(bytes: Uint8Array): JournalEvent {
     return decodeMessage('JournalEvent', bytes, (reader) => JournalEvent.read(reader, reader.len));

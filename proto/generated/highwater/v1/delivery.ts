@@ -6,14 +6,14 @@ import type { UnaryMethod } from '../../../runtime/rpc.ts';
 import { Failure, TransactionRef } from '../../highwater/v1/common.ts';
 
 /** What becomes of an acquired record. */
-export type Disposition = 'unspecified' | 'accept' | 'release' | 'reject' | 'renew' | 'return';
+export type AcknowledgeType = 'unspecified' | 'accept' | 'release' | 'reject' | 'renew' | 'return';
 
-const dispositionTexts: readonly (Disposition | undefined)[] = ['unspecified', 'accept', 'release', 'reject', 'renew', 'return'];
-const dispositionNumbers: Readonly<Record<Disposition, number>> = { 'unspecified': 0, 'accept': 1, 'release': 2, 'reject': 3, 'renew': 4, 'return': 5 };
-export const Disposition = {
-  toWire: (text: Disposition): number => dispositionNumbers[text],
+const acknowledgeTypeTexts: readonly (AcknowledgeType | undefined)[] = ['unspecified', 'accept', 'release', 'reject', 'renew', 'return'];
+const acknowledgeTypeNumbers: Readonly<Record<AcknowledgeType, number>> = { 'unspecified': 0, 'accept': 1, 'release': 2, 'reject': 3, 'renew': 4, 'return': 5 };
+export const AcknowledgeType = {
+  toWire: (text: AcknowledgeType): number => acknowledgeTypeNumbers[text],
   /** An unknown value from a newer version is rejected. */
-  fromWire: (id: number): Disposition => dispositionTexts[id] ?? rejectEnumValue('Disposition', id),
+  fromWire: (id: number): AcknowledgeType => acknowledgeTypeTexts[id] ?? rejectEnumValue('AcknowledgeType', id),
 };
 
 export interface ReceiveRequest {
@@ -252,7 +252,7 @@ export interface AcknowledgeRequest {
   readonly memberId: string;
   readonly partitions: readonly PartitionAcknowledgements[];
   /** Accepts the records if this transaction commits, and releases them if it aborts. They no longer
-   * time out. Only DISPOSITION_ACCEPT is allowed. Abort after any failure or refusal. */
+   * time out. Only ACKNOWLEDGE_TYPE_ACCEPT is allowed. Abort after any failure or refusal. */
   readonly transaction?: TransactionRef | undefined;
 }
 
@@ -332,7 +332,7 @@ export interface Acknowledgement {
   readonly firstOffset: Offset;
   /** Inclusive. */
   readonly lastOffset: Offset;
-  readonly disposition: Disposition;
+  readonly type: AcknowledgeType;
   /** Unless 0, only this delivery is meant, and not a later one to the same worker. */
   readonly attempt: number;
   /** For a release: replaces the queue's backoff. */
@@ -345,7 +345,7 @@ export const Acknowledgement = {
   write(message: Acknowledgement, writer: Writer): Writer {
     if (message.firstOffset !== 0) writeVarint64(writer.uint32(8), 'uint64', message.firstOffset);
     if (message.lastOffset !== 0) writeVarint64(writer.uint32(16), 'uint64', message.lastOffset);
-    if (message.disposition !== 'unspecified') writer.uint32(24).int32(Disposition.toWire(message.disposition));
+    if (message.type !== 'unspecified') writer.uint32(24).int32(AcknowledgeType.toWire(message.type));
     if (message.attempt !== 0) writer.uint32(32).uint32(message.attempt);
     if (message.delayMs !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.delayMs);
     if (message.reason.length > 0) writer.uint32(50).string(message.reason);
@@ -357,7 +357,7 @@ export const Acknowledgement = {
   read(reader: Reader, end: number): Acknowledgement {
     let firstOffset_: Offset = 0 as Offset;
     let lastOffset_: Offset = 0 as Offset;
-    let disposition_: Disposition = 'unspecified';
+    let type_: AcknowledgeType = 'unspecified';
     let attempt_: number = 0;
     let delayMs_: number | undefined = undefined;
     let reason_: string = '';
@@ -366,7 +366,7 @@ export const Acknowledgement = {
       switch (tag) {
         case 8: firstOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'first_offset'), 'first_offset'); break;
         case 16: lastOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'last_offset'), 'last_offset'); break;
-        case 24: disposition_ = Disposition.fromWire(reader.int32()); break;
+        case 24: type_ = AcknowledgeType.fromWire(reader.int32()); break;
         case 32: attempt_ = reader.uint32(); break;
         case 40: delayMs_ = readVarint64(reader, 'uint64', 'delay_ms'); break;
         case 50: reason_ = countValue(reader.string()); break;
@@ -374,7 +374,7 @@ export const Acknowledgement = {
       }
     }
     checkEnd(reader, end);
-    return { firstOffset: firstOffset_, lastOffset: lastOffset_, disposition: disposition_, attempt: attempt_, delayMs: delayMs_, reason: reason_ };
+    return { firstOffset: firstOffset_, lastOffset: lastOffset_, type: type_, attempt: attempt_, delayMs: delayMs_, reason: reason_ };
   },
   decode(bytes: Uint8Array): Acknowledgement {
     return decodeMessage('Acknowledgement', bytes, (reader) => Acknowledgement.read(reader, reader.len));

@@ -111,7 +111,7 @@ export const MemberMessage = {
 export interface MemberHello {
   readonly group: string;
   /** A unique member ID chosen by the client. Keep it when reconnecting. */
-  readonly member: string;
+  readonly memberId: string;
   /** Instance ID for static membership, which preserves the assignment across a restart. */
   readonly instanceId: string;
   readonly topics: readonly string[];
@@ -132,7 +132,7 @@ export interface MemberHello {
 export const MemberHello = {
   write(message: MemberHello, writer: Writer): Writer {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
-    if (message.member.length > 0) writer.uint32(18).string(message.member);
+    if (message.memberId.length > 0) writer.uint32(18).string(message.memberId);
     if (message.instanceId.length > 0) writer.uint32(26).string(message.instanceId);
     for (const item of message.topics) writer.uint32(34).string(item);
     if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
@@ -147,7 +147,7 @@ export const MemberHello = {
   },
   read(reader: Reader, end: number): MemberHello {
     let group_: string = '';
-    let member_: string = '';
+    let memberId_: string = '';
     let instanceId_: string = '';
     const topics_: string[] = [];
     let topicPattern_: string = '';
@@ -159,7 +159,7 @@ export const MemberHello = {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = countValue(reader.string()); break;
-        case 18: member_ = countValue(reader.string()); break;
+        case 18: memberId_ = countValue(reader.string()); break;
         case 26: instanceId_ = countValue(reader.string()); break;
         case 34: checkListLimit(topics_.length, 'topics'); topics_.push(countLongName(countValue(reader.string()))); break;
         case 42: topicPattern_ = countValue(reader.string()); break;
@@ -171,7 +171,7 @@ export const MemberHello = {
       }
     }
     checkEnd(reader, end);
-    return { group: group_, member: member_, instanceId: instanceId_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, clientId: clientId_, generation: generation_ };
+    return { group: group_, memberId: memberId_, instanceId: instanceId_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, clientId: clientId_, generation: generation_ };
   },
   decode(bytes: Uint8Array): MemberHello {
     return decodeMessage('MemberHello', bytes, (reader) => MemberHello.read(reader, reader.len));
@@ -409,7 +409,7 @@ export const CoordinatorHeartbeat = {
 export interface CommitOffsetsRequest {
   readonly group: string;
   /** Empty for an administrative commit, which requires the group to have no members. */
-  readonly member: string;
+  readonly memberId: string;
   /** The member's generation, which fences commits from former owners. */
   readonly generation: number;
   readonly offsets: readonly OffsetCommit[];
@@ -427,7 +427,7 @@ export interface CommitOffsetsRequest {
 export const CommitOffsetsRequest = {
   write(message: CommitOffsetsRequest, writer: Writer): Writer {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
-    if (message.member.length > 0) writer.uint32(18).string(message.member);
+    if (message.memberId.length > 0) writer.uint32(18).string(message.memberId);
     if (message.generation !== 0) writeVarint64(writer.uint32(24), 'uint64', message.generation);
     for (const item of message.offsets) OffsetCommit.write(item, writer.uint32(34).fork()).ldelim();
     if (message.requestId !== undefined) writer.uint32(42).string(message.requestId);
@@ -440,7 +440,7 @@ export const CommitOffsetsRequest = {
   },
   read(reader: Reader, end: number): CommitOffsetsRequest {
     let group_: string = '';
-    let member_: string = '';
+    let memberId_: string = '';
     let generation_: number = 0;
     const offsets_: OffsetCommit[] = [];
     let requestId_: string | undefined = undefined;
@@ -450,7 +450,7 @@ export const CommitOffsetsRequest = {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = countValue(reader.string()); break;
-        case 18: member_ = countValue(reader.string()); break;
+        case 18: memberId_ = countValue(reader.string()); break;
         case 24: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
         case 34: checkListLimit(offsets_.length, 'offsets', 100000); offsets_.push(OffsetCommit.read(reader, beginNested(reader))); break;
         case 42: requestId_ = countValue(reader.string()); break;
@@ -460,7 +460,7 @@ export const CommitOffsetsRequest = {
       }
     }
     checkEnd(reader, end);
-    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_, transaction: transaction_ };
+    return { group: group_, memberId: memberId_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_, transaction: transaction_ };
   },
   decode(bytes: Uint8Array): CommitOffsetsRequest {
     return decodeMessage('CommitOffsetsRequest', bytes, (reader) => CommitOffsetsRequest.read(reader, reader.len));
@@ -866,7 +866,7 @@ export const DescribeGroupResponse = {
 };
 
 export interface GroupMember {
-  readonly member: string;
+  readonly memberId: string;
   readonly instanceId: string;
   /** The name that the member sent in MemberHello. */
   readonly clientId: string;
@@ -880,7 +880,7 @@ export interface GroupMember {
 
 export const GroupMember = {
   write(message: GroupMember, writer: Writer): Writer {
-    if (message.member.length > 0) writer.uint32(10).string(message.member);
+    if (message.memberId.length > 0) writer.uint32(10).string(message.memberId);
     if (message.instanceId.length > 0) writer.uint32(18).string(message.instanceId);
     if (message.clientId.length > 0) writer.uint32(26).string(message.clientId);
     for (const item of message.assigned) TopicPartitions.write(item, writer.uint32(34).fork()).ldelim();
@@ -892,7 +892,7 @@ export const GroupMember = {
     return [GroupMember.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): GroupMember {
-    let member_: string = '';
+    let memberId_: string = '';
     let instanceId_: string = '';
     let clientId_: string = '';
     const assigned_: TopicPartitions[] = [];
@@ -901,7 +901,7 @@ export const GroupMember = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: member_ = countValue(reader.string()); break;
+        case 10: memberId_ = countValue(reader.string()); break;
         case 18: instanceId_ = countValue(reader.string()); break;
         case 26: clientId_ = countValue(reader.string()); break;
         case 34: checkListLimit(assigned_.length, 'assigned', 100000); assigned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
@@ -911,7 +911,7 @@ export const GroupMember = {
       }
     }
     checkEnd(reader, end);
-    return { member: member_, instanceId: instanceId_, clientId: clientId_, assigned: assigned_, owned: owned_, clientHost: clientHost_ };
+    return { memberId: memberId_, instanceId: instanceId_, clientId: clientId_, assigned: assigned_, owned: owned_, clientHost: clientHost_ };
   },
   decode(bytes: Uint8Array): GroupMember {
     return decodeMessage('GroupMember', bytes, (reader) => GroupMember.read(reader, reader.len));
@@ -934,7 +934,7 @@ export interface GroupLag {
   readonly lagBytes?: number | undefined;
   /** Age of the oldest unprocessed record. */
   readonly lagMs?: number | undefined;
-  readonly member: string;
+  readonly memberId: string;
 }
 
 export const GroupLag = {
@@ -947,7 +947,7 @@ export const GroupLag = {
     if (message.lagRecords !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.lagRecords);
     if (message.lagBytes !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.lagBytes);
     if (message.lagMs !== undefined) writeVarint64(writer.uint32(64), 'uint64', message.lagMs);
-    if (message.member.length > 0) writer.uint32(74).string(message.member);
+    if (message.memberId.length > 0) writer.uint32(74).string(message.memberId);
     return writer;
   },
   encode(message: GroupLag): readonly Uint8Array[] {
@@ -962,7 +962,7 @@ export const GroupLag = {
     let lagRecords_: number | undefined = undefined;
     let lagBytes_: number | undefined = undefined;
     let lagMs_: number | undefined = undefined;
-    let member_: string = '';
+    let memberId_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -974,12 +974,12 @@ export const GroupLag = {
         case 48: lagRecords_ = readVarint64(reader, 'uint64', 'lag_records'); break;
         case 56: lagBytes_ = readVarint64(reader, 'uint64', 'lag_bytes'); break;
         case 64: lagMs_ = readVarint64(reader, 'uint64', 'lag_ms'); break;
-        case 74: member_ = countValue(reader.string()); break;
+        case 74: memberId_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, committedOffset: committedOffset_, highWatermark: highWatermark_, lagRecords: lagRecords_, lagBytes: lagBytes_, lagMs: lagMs_, member: member_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, committedOffset: committedOffset_, highWatermark: highWatermark_, lagRecords: lagRecords_, lagBytes: lagBytes_, lagMs: lagMs_, memberId: memberId_ };
   },
   decode(bytes: Uint8Array): GroupLag {
     return decodeMessage('GroupLag', bytes, (reader) => GroupLag.read(reader, reader.len));

@@ -45,7 +45,7 @@ beforeEach(() => {
 function record(...subjects: string[]): void {
   for (const subject of subjects) {
     active.journal.append([{ kind: 'topic-created', subject, reason: '', details: {} }], {
-      wallMs: 0,
+      timestampMs: 0,
       revision: revision(++changes),
     });
   }
@@ -96,7 +96,7 @@ describe('WatchEvents stream of cluster events', () => {
     const created = { kind: 'topic-created', reason: '', details: {} } as const;
     const drafts = subjects.map((subject) => ({ ...created, subject }));
     const stream = await subscribe({});
-    active.journal.append(drafts, { wallMs: 0, revision: revision(1) });
+    active.journal.append(drafts, { timestampMs: 0, revision: revision(1) });
     afterPage = () => void (active.term = term(2));
     await rpc.time.advance(1_000);
     expect(received).toEqual(subjects);

@@ -22,7 +22,7 @@ function groupOf(members: number): GroupState {
   const group = emptyGroup('readers');
   for (let at = 0; at < members; at++)
     group.members.set(`member ${at}`, {
-      ...{ member: `member ${at}`, instanceId: '', clientId: '' },
+      ...{ memberId: `member ${at}`, instanceId: '', clientId: '' },
       subscription: { topics: ['orders'], pattern: '' },
       ...{ sessionTimeoutMs: 15_000, held: new Map(), target: new Set() },
     });

@@ -59,10 +59,10 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     expect(await world.run(reply)).toEqual({ reached: true, storedBy: [1, 3], isrSize: 2 });
   });
 
-  it('fails with SEMI_SYNC_OFF when the topic has semi-sync disabled', async () => {
+  it('fails with SEMI_SYNC_DISABLED when the topic has semi-sync disabled', async () => {
     const { world, driver } = await startLeader({ semiSyncReplicas: 0 });
     const reply = awaitStored(driver, request, world.clock, waiter());
-    await expect(world.run(reply)).rejects.toMatchObject({ code: 'SEMI_SYNC_OFF' });
+    await expect(world.run(reply)).rejects.toMatchObject({ code: 'SEMI_SYNC_DISABLED' });
   });
 
   it('reports the acks level as not reached only at the timeout when semi-sync is degraded', async () => {

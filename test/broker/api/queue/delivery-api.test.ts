@@ -5,7 +5,7 @@ import { groupSubject } from '../../../../proto/console/event-subjects.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
 import {
-  type Disposition,
+  type AcknowledgeType,
   deadLetterHeaderPrefix,
   deliverAtHeader,
 } from '../../../../proto/model/delivery.ts';
@@ -19,8 +19,8 @@ import {
 import { connectClient, createCluster, createScraper } from '../../../sim/scenarios/setup.ts';
 
 const topic = 'jobs';
-const all = (jobs: readonly RawJob[], disposition: Disposition) =>
-  jobs.map((job) => acknowledgementOf(job, disposition));
+const all = (jobs: readonly RawJob[], type: AcknowledgeType) =>
+  jobs.map((job) => acknowledgementOf(job, type));
 const valuesOf = (jobs: readonly RawJob[]) => jobs.map(({ value }) => value);
 
 async function setUp(brokers: number, config: QueueConfig) {
@@ -113,7 +113,10 @@ describe('receive', () => {
       const ready = await worker.receive();
       expect(valuesOf(ready)).toEqual(['malformed']);
       await worker.acknowledge(all(ready, 'accept'));
-      await client.admin.elect({ topic, partition: 0 }, { leader: worker.nodeId === 2 ? 3 : 2 });
+      await client.admin.electLeader(
+        { topic, partition: 0 },
+        { leader: worker.nodeId === 2 ? 3 : 2 },
+      );
       await world.sleep(200);
       worker.findLeader();
       expect(valuesOf(await worker.receive({ waitMs: 5_000 }))).toEqual(['soon']);
@@ -155,14 +158,14 @@ describe('receive', () => {
     scenario(2, {}, async ({ world, cluster, client, send, worker, newWorker }) => {
       const [first, second] = [worker.nodeId, worker.nodeId === 2 ? 3 : 2];
       await client.admin.alterTopic(topic, { 'min.insync.replicas': '1' });
-      await client.admin.reassign({ topic, partition: 0 }, [first]);
+      await client.admin.reassignPartition({ topic, partition: 0 }, [first]);
       await send('lost', 'lost too');
       await worker.acknowledge(all(await worker.receive(), 'accept'));
-      await client.admin.elect({ topic: queuesTopic, partition: 0 }, { leader: second });
+      await client.admin.electLeader({ topic: queuesTopic, partition: 0 }, { leader: second });
       cluster.node(first)?.loseDisk();
       cluster.node(first)?.start();
       await world.sleep(3_000);
-      await client.admin.elect({ topic, partition: 0 }, { unclean: true });
+      await client.admin.electLeader({ topic, partition: 0 }, { unclean: true });
       await client.producer().send({ topic, value: 'new' });
       expect(await newWorker('b').receive({ waitMs: 5_000 })).toMatchObject([
         { offset: 0, value: 'new' },
@@ -253,7 +256,7 @@ describe('acknowledge', () => {
       const leader = worker.nodeId === 2 ? 3 : 2;
       await producer.transaction((transaction) =>
         worker.acceptIn(transaction, second, () =>
-          client.admin.elect({ topic, partition: 0 }, { leader }),
+          client.admin.electLeader({ topic, partition: 0 }, { leader }),
         ),
       );
       worker.findLeader();

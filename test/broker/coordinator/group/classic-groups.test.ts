@@ -18,10 +18,10 @@ async function openShard(batches?: readonly Buffer[]) {
       await loaded.runFor(1_000);
       return loaded.settle(joining);
     },
-    join: (member: string, overrides: Partial<ClassicJoin> = {}, group = 'g') =>
+    join: (memberId: string, overrides: Partial<ClassicJoin> = {}, group = 'g') =>
       orCode(
         classic.join(group, {
-          member,
+          memberId,
           isNew: true,
           instanceId: '',
           clientId: '',
@@ -33,18 +33,18 @@ async function openShard(batches?: readonly Buffer[]) {
           ...overrides,
         }),
       ),
-    sync: (member: string, generation: number, ...assignees: string[]) =>
+    sync: (memberId: string, generation: number, ...assignees: string[]) =>
       orCode(
         classic
           .sync('g', {
-            member,
+            memberId,
             generation,
             assignments: new Map(assignees.map((name) => [name, Buffer.from(`for ${name}`)])),
           })
           .then(({ assignment }) => assignment.toString()),
       ),
-    beat: (member: string, generation: number, instanceId = '') =>
-      loaded.settle(orCode(classic.heartbeat('g', { member, generation, instanceId }))),
+    beat: (memberId: string, generation: number, instanceId = '') =>
+      loaded.settle(orCode(classic.heartbeat('g', { memberId, generation, instanceId }))),
   };
 }
 
@@ -77,9 +77,9 @@ describe('classic groups', () => {
     const { shard, join, settle, afterDelay } = await openShard(first.log.batches);
     const assignments = new Map([['x', Buffer.alloc(2_000_000)]]);
     expect(
-      await settle(orCode(shard.classic.sync('g0', { member: 'x', generation: 1, assignments }))),
+      await settle(orCode(shard.classic.sync('g0', { memberId: 'x', generation: 1, assignments }))),
     ).toBe(full);
-    await settle(shard.removeMembers('g0', [{ member: 'x', instanceId: '' }]));
+    await settle(shard.removeMembers('g0', [{ memberId: 'x', instanceId: '' }]));
     expect(await afterDelay(join('x', large))).toMatchObject({ generation: 1 });
   });
 
@@ -144,7 +144,7 @@ describe('classic groups', () => {
     }
     expect(await settle(third)).toMatchObject({
       leader: 'z',
-      members: [{ member: 'y' }, { member: 'z' }],
+      members: [{ memberId: 'y' }, { memberId: 'z' }],
     });
   });
 
@@ -180,7 +180,9 @@ describe('classic groups', () => {
     old.shard.close();
     expect(await waiting).toBe('NOT_COORDINATOR');
     const { join, settle } = await openShard(old.log.batches);
-    const [view] = await settle(Promise.all(['x', 'y', 'z'].map((member) => join(member, again))));
+    const [view] = await settle(
+      Promise.all(['x', 'y', 'z'].map((memberId) => join(memberId, again))),
+    );
     expect(view).toMatchObject({ generation: 3, members: { length: 3 } });
   });
 
@@ -206,8 +208,8 @@ describe('classic groups', () => {
     expect(joinNatively).toThrow('use the classic protocol');
     await settle(
       shard.removeMembers('g', [
-        { member: 'x', instanceId: '' },
-        { member: '', instanceId: 'i' },
+        { memberId: 'x', instanceId: '' },
+        { memberId: '', instanceId: 'i' },
       ]),
     );
     joinNatively();

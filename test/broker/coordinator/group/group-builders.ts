@@ -25,12 +25,12 @@ export function imageWithTopics(topics: Readonly<Record<string, number>>): Metad
 }
 
 export function joinRequest(
-  member: string,
+  memberId: string,
   topics: readonly string[],
   overrides: Partial<JoinRequest> = {},
 ): JoinRequest {
   return {
-    member,
+    memberId,
     instanceId: '',
     clientId: '',
     subscription: { topics, pattern: '' },

@@ -47,7 +47,7 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     shard.join('g', joinRequest('m2', ['a']), leaving);
     await settled();
     log.isWritable = false;
-    const owned = { member: 'm1', generation: 2, partitions: new Set<PartitionKey>() };
+    const owned = { memberId: 'm1', generation: 2, partitions: new Set<PartitionKey>() };
     expect(shard.reportOwned('g', owned)).toBe(false);
     shard.leave('g', 'm2');
     shard.tick();

@@ -5,10 +5,10 @@ import { commitRequest, FakeConnection, key, loadShard, orCode } from './shard-f
 
 async function openShard(batches?: readonly Buffer[]) {
   const loaded = await loadShard(batches);
-  const poll = (member: string, epoch: number, changes: Partial<Poll> = {}) =>
+  const poll = (memberId: string, epoch: number, changes: Partial<Poll> = {}) =>
     loaded.settle(
       loaded.shard.poll('g', {
-        member,
+        memberId,
         epoch,
         instanceId: '',
         clientId: '',
@@ -16,8 +16,8 @@ async function openShard(batches?: readonly Buffer[]) {
         ...changes,
       }),
     );
-  const join = (member: string, changes: Partial<Poll> = {}) =>
-    poll(member, 0, { topics: ['a'], rebalanceTimeoutMs: 2_000, ...changes });
+  const join = (memberId: string, changes: Partial<Poll> = {}) =>
+    poll(memberId, 0, { topics: ['a'], rebalanceTimeoutMs: 2_000, ...changes });
   return { ...loaded, poll, join };
 }
 

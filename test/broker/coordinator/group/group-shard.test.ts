@@ -227,7 +227,7 @@ describe('group coordinator for one __groups partition', () => {
       metadata: at < 2_500 ? metadata : '',
       committedAtMs: 0,
     }));
-    const committed = shard.commit(group, { member: '', generation: 0, offsets });
+    const committed = shard.commit(group, { memberId: '', generation: 0, offsets });
     await time.advance(1);
     log.acknowledge();
     await committed;
@@ -332,7 +332,7 @@ describe('limit on partitions per consumer group', () => {
 
   it('assigns partitions held back by the limit once others are released', async () => {
     const { time, log, shard, connection } = await afterSubscribing(['a', 'b']);
-    shard.reportOwned('g', { member: 'm', generation: 2, partitions: new Set() });
+    shard.reportOwned('g', { memberId: 'm', generation: 2, partitions: new Set() });
     await time.advance(1);
     log.acknowledge();
     expect(connection.assignments.map(([, count]) => count)).toEqual([34_000, 6_000, 34_000]);

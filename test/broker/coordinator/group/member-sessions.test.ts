@@ -56,8 +56,8 @@ describe('member reconnection', () => {
 
 describe('static members', () => {
   const sessionTimeoutMs = 1_000;
-  const staticJoin = (member: string, generation = 0, instanceId = 'one') =>
-    joinRequest(member, ['a'], { instanceId, generation, sessionTimeoutMs });
+  const staticJoin = (memberId: string, generation = 0, instanceId = 'one') =>
+    joinRequest(memberId, ['a'], { instanceId, generation, sessionTimeoutMs });
   const replacedMessage = 'replaced by another process';
   const retryMessage = 'waiting for it to reconnect';
 

@@ -16,7 +16,7 @@ describe('group record codec', () => {
       kind: 'member',
       group: 'g',
       member: {
-        member: 'm',
+        memberId: 'm',
         instanceId: '',
         clientId: '',
         subscription: { topics: ['a'], pattern: '' },

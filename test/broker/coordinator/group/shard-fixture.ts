@@ -112,7 +112,7 @@ export function orCode<Result>(response: Promise<Result>): Promise<Result | Erro
   return response.catch((error: HighwaterError) => error.code);
 }
 
-export function commitRequest(member: string, generation: number, at: number) {
+export function commitRequest(memberId: string, generation: number, at: number) {
   const one = { partition: key, offset: offset(at), leaderEpoch: leaderEpoch(1) };
-  return { member, generation, offsets: [{ ...one, metadata: '', committedAtMs: 0 }] };
+  return { memberId, generation, offsets: [{ ...one, metadata: '', committedAtMs: 0 }] };
 }

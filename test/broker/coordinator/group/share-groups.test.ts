@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { ShareHeartbeat } from '../../../../broker/coordinator/group/core/share.ts';
 import { FakeConnection, loadShard, orCode } from './shard-fixture.ts';
 
-function heartbeat(member: string, fields: Partial<ShareHeartbeat> = {}): ShareHeartbeat {
+function heartbeat(memberId: string, fields: Partial<ShareHeartbeat> = {}): ShareHeartbeat {
   return {
-    member,
+    memberId,
     clientId: '',
     clientHost: '',
     sessionTimeoutMs: 2_000,
@@ -20,22 +20,24 @@ const wholeTopic = [{ topic: 'a', partitions: [0, 1, 2, 3] }];
 describe('ShareGroups', () => {
   it('shares partitions between members, and writes nothing for a plain heartbeat', async () => {
     const { shard, settle, log } = await loadShard();
-    for (const member of ['m', 'n', 'm'])
-      expect(await settle(shard.share.heartbeat('q', heartbeat(member)))).toMatchObject(wholeTopic);
+    for (const memberId of ['m', 'n', 'm'])
+      expect(await settle(shard.share.heartbeat('q', heartbeat(memberId)))).toMatchObject(
+        wholeTopic,
+      );
     expect(log.batches).toHaveLength(2);
   });
 
   it('keeps members across a failover, and forgets the group when the last one expires', async () => {
     const first = await loadShard();
-    for (const member of ['m', 'silent'])
-      await first.settle(first.shard.share.heartbeat('q', heartbeat(member)));
+    for (const memberId of ['m', 'silent'])
+      await first.settle(first.shard.share.heartbeat('q', heartbeat(memberId)));
     const { shard, settle, runFor } = await loadShard(first.log.batches);
     await runFor(1_400);
     expect(await settle(shard.share.heartbeat('q', heartbeat('m', steady)))).toMatchObject(
       wholeTopic,
     );
     await runFor(1_400);
-    expect(await settle(shard.share.members('q'))).toMatchObject([{ member: 'm' }]);
+    expect(await settle(shard.share.members('q'))).toMatchObject([{ memberId: 'm' }]);
     await runFor(1_400);
     expect(await settle(orCode(shard.share.heartbeat('q', heartbeat('m', steady))))).toBe(
       'UNKNOWN_MEMBER',
@@ -46,7 +48,7 @@ describe('ShareGroups', () => {
   it('does not mix workers and consumers in one group', async () => {
     const { shard, settle } = await loadShard();
     const consumer = {
-      member: 'c',
+      memberId: 'c',
       instanceId: '',
       clientId: '',
       subscription: { topics: ['a'], pattern: '' },

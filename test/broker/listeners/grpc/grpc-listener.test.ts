@@ -105,9 +105,9 @@ describe('gRPC listener with hostile input', () => {
   });
 
   it('rejects control characters in a member ID, instance ID or client host', async () => {
-    const hello = { group: 'g', member: 'm', instanceId: '', assignor: '', clientId: '' };
+    const hello = { group: 'g', memberId: 'm', instanceId: '', assignor: '', clientId: '' };
     const more = { topics: [], topicPattern: '', sessionTimeoutMs: 0, generation: 0 };
-    for (const name of ['member', 'instanceId', 'clientId'] as const) {
+    for (const name of ['memberId', 'instanceId', 'clientId'] as const) {
       const closedWith: unknown[] = [];
       const stream = channel.stream(groupService.join, {
         onMessage() {},

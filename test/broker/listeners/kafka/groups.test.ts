@@ -160,13 +160,13 @@ describe('Kafka group offsets', () => {
 
 describe('group descriptions', () => {
   it('show a classic group to native clients, with its assignment and lag', async () => {
-    const member = await joinClassic('classic');
+    const memberId = await joinClassic('classic');
     expect(await run(client.groups.describe('classic'))).toMatchObject({
       type: 'classic',
       state: 'stable',
       assignor: 'range',
-      members: [{ member, clientId: 'test', held: ['orders/0'] }],
-      partitions: [{ member, lagRecords: 1n }, { member: '' }],
+      members: [{ memberId, clientId: 'test', owned: ['orders/0'] }],
+      partitions: [{ memberId, lagRecords: 1n }, { memberId: '' }],
     });
     expect(
       (await send(consumerGroupDescribeApi, 1, { groupIds: ['classic'] })).groups,
@@ -177,7 +177,7 @@ describe('group descriptions', () => {
     await joinClassic('workers', 'connect');
     expect(await run(client.groups.describe('workers'))).toMatchObject({
       protocolType: 'connect',
-      members: [{ held: [] }],
+      members: [{ owned: [] }],
       partitions: [],
     });
   });

@@ -133,7 +133,7 @@ describe('TV1 transactions', () => {
     await producer.add();
     await producer.write(9, 0);
     const to = cluster.brokers.find((node) => node !== leaderOf('out', 0))?.id ?? 0;
-    await run(client.admin.elect({ topic: 'out', partition: 0 }, { leader: to }));
+    await run(client.admin.electLeader({ topic: 'out', partition: 0 }, { leader: to }));
     await time.advance(500);
     expect([leaderOf('out', 0).id, await producer.end(3, true), await producer.visible()]).toEqual([
       to,

@@ -4,7 +4,7 @@ import {
   type ScannedRecord,
   SharePartition,
 } from '../../../../broker/queue/core/share-partition.ts';
-import type { Acknowledgement, Disposition } from '../../../../proto/model/delivery.ts';
+import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
 import { producerId } from '../../../../proto/model/ids.ts';
 import { offset, producerEpoch } from '../../../../proto/model/offset.ts';
 import { defaultQueueSettings } from '../../../../proto/model/queue-settings.ts';
@@ -48,14 +48,9 @@ class Fixture {
     return offsets;
   }
 
-  ack(
-    at: number,
-    disposition: Disposition,
-    extra: Partial<Acknowledgement> = {},
-  ): string | undefined {
-    return this.share.acknowledge({ memberId: 'a' }, [
-      { ...range(at, at), disposition, ...extra },
-    ])[0]?.code;
+  ack(at: number, type: AcknowledgeType, extra: Partial<Acknowledgement> = {}): string | undefined {
+    return this.share.acknowledge({ memberId: 'a' }, [{ ...range(at, at), type, ...extra }])[0]
+      ?.code;
   }
 
   failOver({
@@ -73,7 +68,7 @@ class Fixture {
 
 const plain = (length: number) => Array.from({ length }, () => ({}));
 const range = (first: number, last: number) =>
-  ({ firstOffset: offset(first), lastOffset: offset(last), disposition: 'accept' }) as const;
+  ({ firstOffset: offset(first), lastOffset: offset(last), type: 'accept' }) as const;
 
 describe('acquisition', () => {
   it('shares records among workers, up to the in-flight limit', () => {

@@ -182,7 +182,9 @@ describe('leader validating a produce request', () => {
 
   it('rejects acks=semi-sync when semi.sync.replicas is 0', () => {
     const state = leader({}, { semiSyncReplicas: 0 });
-    expect(replies(produce(state, { acks: 'semi-sync' }))).toEqual(['1 SEMI_SYNC_OFF not-written']);
+    expect(replies(produce(state, { acks: 'semi-sync' }))).toEqual([
+      '1 SEMI_SYNC_DISABLED not-written',
+    ]);
   });
 
   it('acknowledges a duplicate with its original offset once it meets the acks level', () => {

@@ -77,7 +77,7 @@ describe('leader handling a produce request', () => {
       '1 DUPLICATE_SEQUENCE maybe-written',
     ]);
     expect(replies(produce(state, { acks: 'semi-sync', verdict }))).toEqual([
-      '1 SEMI_SYNC_OFF maybe-written',
+      '1 SEMI_SYNC_DISABLED maybe-written',
     ]);
   });
 

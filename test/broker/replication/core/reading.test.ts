@@ -227,7 +227,7 @@ describe('validating a fetch position or read-your-writes token', () => {
 
   it.each([
     ['SHUTTING_DOWN', { kind: 'stop' }],
-    ['DAMAGED_LOG', { kind: 'log-failed' }],
+    ['CORRUPT_LOG', { kind: 'log-failed' }],
     ['DISK_FULL', { kind: 'log-failed', isDiskFull: true }],
   ] as const)('rejects with %s on a replica that stopped for that reason', (code, end) => {
     const state = follower(5, 4);
@@ -238,6 +238,6 @@ describe('validating a fetch position or read-your-writes token', () => {
   it('rejects reads on a halted replica', () => {
     const state = follower(5, 4);
     diverged(state, 1, 3);
-    expect(decideRead(state, read(0))).toEqual({ kind: 'rejected', code: 'DAMAGED_LOG' });
+    expect(decideRead(state, read(0))).toEqual({ kind: 'rejected', code: 'CORRUPT_LOG' });
   });
 });

@@ -103,7 +103,7 @@ const commit = {
 };
 const hello = {
   group: 'native',
-  member: 'm',
+  memberId: 'm',
   instanceId: '',
   topics: ['orders'],
   topicPattern: '',

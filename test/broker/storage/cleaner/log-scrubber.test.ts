@@ -194,14 +194,14 @@ describe('missing segment files', () => {
   });
 
   it.each([0, 2])(
-    'fail a read of segment %i with DAMAGED_LOG instead of skipping it',
+    'fail a read of segment %i with CORRUPT_LOG instead of skipping it',
     async (at) => {
       const world = await logWithoutSegment(at);
       await world.settle(10_000);
       const read = async (from: number) =>
         world.log().read({ from: offset(from), maxBytes: 10_000, upTo: offset(6) });
       expect((await world.run(read(1))).endOffset).toBe(2);
-      await expect(world.run(read(at))).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+      await expect(world.run(read(at))).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       expect((await world.run(read(at + 1))).endOffset).toBe(at + 2);
     },
   );

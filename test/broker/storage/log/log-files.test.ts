@@ -169,7 +169,7 @@ describe('loading an idle log', () => {
       const last = `/data/logs/${logName(keyOf(0))}/${(await world.files()).at(-1)}`;
       await world.run(world.disk.mount(world.clock).remove(last));
       const using = Promise.resolve(use(world.log()));
-      await expect(world.run(using)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+      await expect(world.run(using)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       await world.crash();
       expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 2 }]);
       await world.run(world.log().resetTo(offset(10)));
@@ -274,7 +274,7 @@ describe('loading a log whose segment is too short', () => {
     world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
     appendToBoth(world);
     await world.settle(60_000);
-    expect(failures).toEqual(['DAMAGED_LOG']);
+    expect(failures).toEqual(['CORRUPT_LOG']);
     expect(world.fatal).toBeUndefined();
     expect(world.log(1).storedEnd).toBe(2);
     await world.stop();

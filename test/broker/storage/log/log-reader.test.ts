@@ -138,7 +138,7 @@ async function createWorld(segmentBytes: number): Promise<LogWorld> {
 }
 
 describe('LogReader on corruption', () => {
-  it('fails with DAMAGED_LOG for a batch with a flipped bit, but serves later batches', async () => {
+  it('fails with CORRUPT_LOG for a batch with a flipped bit, but serves later batches', async () => {
     const { world, log } = await logWithFiveRecords();
     log.append([batch({ baseOffset: 5, payload: 300 })]);
     await world.stop();
@@ -147,13 +147,13 @@ describe('LogReader on corruption', () => {
     await world.start();
     const damaged = { from: offset(0), maxBytes: 100, upTo: offset(6) };
     await expect(world.run(Promise.resolve(world.log().read(damaged)))).rejects.toMatchObject({
-      code: 'DAMAGED_LOG',
+      code: 'CORRUPT_LOG',
     });
     const intact = { from: offset(5), maxBytes: 100, upTo: offset(6) };
     expect((await world.run(Promise.resolve(world.log().read(intact)))).endOffset).toBe(6);
   });
 
-  it('fails with DAMAGED_LOG when a corrupt last offset points past the log end', async () => {
+  it('fails with CORRUPT_LOG when a corrupt last offset points past the log end', async () => {
     const { world, log } = await logWithFiveRecords();
     log.append([batch({ baseOffset: 5, payload: 300 })]);
     await world.stop();
@@ -162,7 +162,7 @@ describe('LogReader on corruption', () => {
     await world.start();
     const request = { from: offset(0), maxBytes: 100, upTo: offset(6) };
     const reading = Promise.resolve(world.log().read(request));
-    await expect(world.run(reading)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(world.run(reading)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
   it('fails a timestamp lookup instead of skipping a corrupt batch', async () => {
@@ -171,10 +171,10 @@ describe('LogReader on corruption', () => {
     flipBit(world.disk, secondSegment, 8 * (world.disk.file(secondSegment).size / 2 + 7));
     expect(await world.run(world.log().findTimestamp(102))).toMatchObject({ baseOffset: 2 });
     const lookup = world.run(world.log().findTimestamp(103));
-    await expect(lookup).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(lookup).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
-  it('serves the batches before an unreadable sector, then fails with DAMAGED_LOG', async () => {
+  it('serves the batches before an unreadable sector, then fails with CORRUPT_LOG', async () => {
     const world = await tenBatches();
     const bad = world.disk.file(secondSegment).size - 1;
     world.disk.faults.add(
@@ -185,10 +185,10 @@ describe('LogReader on corruption', () => {
     const read = async (from: number) =>
       world.log().read({ from: offset(from), maxBytes: 1e6, upTo: offset(10) });
     expect(await world.run(read(2))).toMatchObject({ endOffset: 3 });
-    await expect(world.run(read(3))).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(world.run(read(3))).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
-  it('fails with DAMAGED_LOG when the last batch has a wrong base offset', async () => {
+  it('fails with CORRUPT_LOG when the last batch has a wrong base offset', async () => {
     const world = await createWorld(10_000);
     world.limits = { ...world.limits, tailCacheBytes: 0 };
     await world.stop();
@@ -202,7 +202,7 @@ describe('LogReader on corruption', () => {
     world.disk.replaceContent(segmentPath, content);
     const request = { from: offset(0), maxBytes: 100, upTo: offset(1) };
     await expect(world.run(Promise.resolve(log.read(request)))).rejects.toMatchObject({
-      code: 'DAMAGED_LOG',
+      code: 'CORRUPT_LOG',
     });
   });
 });
@@ -212,12 +212,12 @@ describe('LogReader leader epoch check', () => {
     ['too low', 0],
     ['too high', 2],
   ])(
-    'fails with DAMAGED_LOG when the only batch of a read has an epoch that is %s',
+    'fails with CORRUPT_LOG when the only batch of a read has an epoch that is %s',
     async (_, bit) => {
       const { world, read, flipEpoch } = await threeEpochs();
       flipEpoch(1, bit);
       expect(await world.run(read(0))).toMatchObject({ endOffset: 10 });
-      await expect(world.run(read(10))).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+      await expect(world.run(read(10))).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     },
   );
 
@@ -230,7 +230,7 @@ describe('LogReader leader epoch check', () => {
     expect(await world.run(read(15))).toMatchObject({ endOffset: 20 });
     expect(await scrub()).toBeUndefined();
     flipEpoch(1, 0);
-    await expect(world.run(read(15))).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(world.run(read(15))).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     expect(await scrub()).toMatchObject({ at: 10 });
   });
 
@@ -315,7 +315,7 @@ describe('LogReader read-ahead', () => {
     await world.run(file.write([Buffer.from([1])], 5 * batchAt(0).length - 10));
     await world.run(file.close());
     for (const from of [0, 2]) (await readAndSettle(world, from)).release();
-    await expect(readAndSettle(world, 4)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(readAndSettle(world, 4)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
   it('frees data prefetched for readers that have gone, even if the log stays loaded', async () => {

@@ -158,7 +158,7 @@ describe('transactions of a log', () => {
     world.log().setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
     expect(await readCommitted()).toBe('');
     await world.settle();
-    expect(failures).toEqual(['DAMAGED_LOG']);
+    expect(failures).toEqual(['CORRUPT_LOG']);
     expect(await readCommitted()).toBe('');
   });
 
@@ -169,7 +169,7 @@ describe('transactions of a log', () => {
       { table: 'log-aborted', key: encodeLogKeyAt(keyOf(0), 1), value: Buffer.alloc(37, 1) },
     ]);
     await world.start();
-    await expect(readCommitted()).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(readCommitted()).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
   it('stops retention at an open transaction, and forgets the aborts that it deletes', async () => {

@@ -194,7 +194,7 @@ describe('LogWriter on disk errors', () => {
     world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
     expect(world.log(0).append([batch({ baseOffset: 1, payload: 100 })]).kind).toBe('accepted');
     await world.settle(1_000);
-    expect(failures).toEqual(['DAMAGED_LOG']);
+    expect(failures).toEqual(['CORRUPT_LOG']);
 
     const log = world.log(1);
     for (let at = 0; at < 100; at++) log.append([batch({ baseOffset: at, payload: 1_000 })]);

@@ -281,10 +281,10 @@ describe('truncating a log with shortened or missing segments', () => {
     expect(world.disk.file(path).size).toBe(3 * batchBytes);
   });
 
-  it('fails with DAMAGED_LOG when the offset is past the end of a shortened segment', async () => {
+  it('fails with CORRUPT_LOG when the offset is past the end of a shortened segment', async () => {
     const { world, log } = await shortLog();
     const truncation = world.run(log.truncateTo(offset(4), { keepCopy: false }));
-    await expect(truncation).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(truncation).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     expect(log.logEndOffset).toBe(5);
   });
 

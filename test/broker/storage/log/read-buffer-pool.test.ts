@@ -125,7 +125,7 @@ describe('log reads with pooled buffers', () => {
       errno: 'EIO',
     });
     const first = world.run(read(world, 0, 1_048_576));
-    await expect(first).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(first).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     failing.remove();
     const found = await world.run(read(world, 0, 1_048_576));
     expectBatches(found, 0);

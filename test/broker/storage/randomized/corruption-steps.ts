@@ -80,7 +80,7 @@ export async function readDamaged(run: LogRun, partition: number): Promise<void>
     const rule = isMisplaced ? 'B5.8' : 'B5.4';
     check(isSame, () => `${rule} the corrupt batch at ${wanted.baseOffset} is not served`);
   } catch (error) {
-    if (!(error instanceof HighwaterError) || error.code !== 'DAMAGED_LOG') throw error;
+    if (!(error instanceof HighwaterError) || error.code !== 'CORRUPT_LOG') throw error;
     run.count(isMisplaced ? 'misplaced batch found' : 'bad batch found');
   }
   overwrite(world, location, location.bytes);

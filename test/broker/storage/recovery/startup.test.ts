@@ -275,7 +275,7 @@ describe('storage startup with missing files', () => {
     const world = await afterCleanShutdown();
     const fs = world.disk.mount(world.time.clockFor('test'));
     await world.run(fs.rename('/data/logs', '/data/elsewhere'));
-    await expect(world.start()).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(world.start()).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     world.kill();
     const back = world.disk.mount(world.time.clockFor('test'));
     await world.run(back.removeTree('/data/logs'));

@@ -103,7 +103,7 @@ describe('an unreadable disk sector', () => {
       await world.settle();
     }
     const lookup = world.run(world.log().findTimestamp(500));
-    await expect(lookup).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+    await expect(lookup).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
   });
 
   it('fails a truncation into that sector unless the log is already marked as damaged', async () => {

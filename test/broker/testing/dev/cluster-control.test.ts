@@ -21,7 +21,7 @@ describe('InProcessControl', () => {
     const port = Number(control.http(1).split(':')[1]);
     await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
     await expect(control.act(1, 'restart')).rejects.toThrow('cannot listen');
-    expect(control.nodes()).toEqual([{ id: 1, condition: 'killed', offers: ['restart'] }]);
+    expect(control.nodes()).toEqual([{ id: 1, condition: 'killed', actions: ['restart'] }]);
   });
 });
 

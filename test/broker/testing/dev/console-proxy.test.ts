@@ -15,7 +15,7 @@ async function listening() {
 async function proxyWithStubNode() {
   const { server: node, at } = await listening();
   const control = {
-    nodes: () => [{ id: 1, condition: 'running', offers: [] }] as const,
+    nodes: () => [{ id: 1, condition: 'running', actions: [] }] as const,
     http: () => at,
     act: () => Promise.resolve(),
   };

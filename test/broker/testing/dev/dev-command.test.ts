@@ -77,7 +77,7 @@ describe('highwater dev', () => {
       .toMatch(/^node 1 stopped after a fatal error: .*ENOTDIR/);
     const controls = await fetch(`http://127.0.0.1:${consolePort}/api/controls`);
     expect(await controls.json()).toMatchObject({
-      nodes: [{ id: 1, condition: 'killed', offers: ['restart'] }],
+      nodes: [{ id: 1, condition: 'killed', actions: ['restart'] }],
     });
   });
 });

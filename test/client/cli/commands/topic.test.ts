@@ -190,7 +190,7 @@ describe('highwater topic', () => {
     await client.admin.createTopic({ name: 'held', assignment: [[3]] });
     await client.producer().send({ topic: 'held', value: 'v' });
     await real.kill(3);
-    await client.admin.remove(3);
+    await client.admin.removeBroker(3);
     expect(await runJson(real.brokers, topicCreateCommand, 'orders')).toMatchObject({ code: 0 });
     const { partitions } = await client.admin.describeTopic('orders');
     expect(partitions[0]?.replicas.toSorted((a, b) => a - b)).toEqual([1, 2]);

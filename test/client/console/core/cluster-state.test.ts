@@ -46,7 +46,7 @@ describe('web console cluster state', () => {
 
   it('orders events by revision regardless of controller clocks', () => {
     const state = buildState(snapshot);
-    applyMessage(state, { kind: 'events', events: [{ ...event(1), wallMs: 3_600_000 }] });
+    applyMessage(state, { kind: 'events', events: [{ ...event(1), timestampMs: 3_600_000 }] });
     applyMessage(state, { kind: 'events', events: [event(2), event(3)] });
     expect(state.events.map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
     expect(groupEvents(state.events, 10).map(({ count }) => count)).toEqual([2, 1]);
@@ -66,7 +66,7 @@ describe('web console cluster state', () => {
 describe('web console cluster state with thousands of topics', () => {
   const handles = Array.from({ length: 4_000 }, (_, index) => index + 1);
   const emptyDelta: StateMessage = {
-    ...{ kind: 'state', isFull: false, wallMs: 1_000, revision: 1, isStale: false },
+    ...{ kind: 'state', isFull: false, timestampMs: 1_000, revision: 1, isStale: false },
     ...{ controller: 1, term: 1, nodes: [], topics: [], deletedTopics: [], partitions: [] },
     replicas: [],
   };

@@ -21,7 +21,7 @@ export function message(overrides: Partial<StateMessage>): StateMessage {
   return {
     kind: 'state',
     isFull: false,
-    wallMs: 1_000,
+    timestampMs: 1_000,
     revision: 1,
     isStale: false,
     controller: 1,
@@ -58,7 +58,7 @@ export function event(sequence: number): EventRow {
     sequence,
     term: 1,
     revision: sequence,
-    wallMs: 1_000,
+    timestampMs: 1_000,
     kind: 'leader-elected',
     subject: `orders/${sequence}`,
     reason: 'leader-lost',

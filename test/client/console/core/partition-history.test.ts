@@ -46,9 +46,9 @@ describe('web console partition history', () => {
 
   it('drops future samples when the node clock goes backwards', () => {
     const history = createHistory();
-    recordHistory(history, buildState(message({ ...snapshot, wallMs: 10_000 })), undefined);
-    recordHistory(history, buildState(message({ ...snapshot, wallMs: 1_000 })), undefined);
+    recordHistory(history, buildState(message({ ...snapshot, timestampMs: 10_000 })), undefined);
+    recordHistory(history, buildState(message({ ...snapshot, timestampMs: 1_000 })), undefined);
     expect(history.periods.get('orders/0')?.map(({ fromMs }) => fromMs)).toEqual([1_000]);
-    expect(history.lag.get('orders/0')?.map(({ wallMs }) => wallMs)).toEqual([1_000]);
+    expect(history.lag.get('orders/0')?.map(({ timestampMs }) => timestampMs)).toEqual([1_000]);
   });
 });

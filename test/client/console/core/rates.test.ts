@@ -9,7 +9,7 @@ describe('web console throughput sampling', () => {
     sampleRates(meter, [node(1_000)], 10_000);
     sampleRates(meter, [node(2_000)], 1_000);
     sampleRates(meter, [node(3_000)], 2_000);
-    expect(meter.samples.map(({ wallMs }) => wallMs)).toEqual([2_000]);
+    expect(meter.samples.map(({ timestampMs }) => timestampMs)).toEqual([2_000]);
   });
 
   it('treats a decreasing counter as reset to zero', () => {

@@ -7,11 +7,11 @@ function verdicts(...delaysMs: number[]): boolean[] {
   const delay = new StreamDelay();
   return delaysMs.map((delayMs, at) => {
     const message: StateMessage = {
-      ...{ kind: 'state', isFull: at === 0, wallMs: at * 1_000, revision: 1, isStale: false },
+      ...{ kind: 'state', isFull: at === 0, timestampMs: at * 1_000, revision: 1, isStale: false },
       ...{ controller: 1, term: 1, nodes: [], topics: [], deletedTopics: [], partitions: [] },
       replicas: [],
     };
-    return delay.isBehind(message, message.wallMs + delayMs);
+    return delay.isBehind(message, message.timestampMs + delayMs);
   });
 }
 

@@ -3,7 +3,7 @@ import { Journal } from '../../../../controller/events/core/journal.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 
 describe('cluster event history', () => {
-  const at = { wallMs: 1, revision: revision(1) };
+  const at = { timestampMs: 1, revision: revision(1) };
   const event = (n: number) =>
     ({
       kind: n % 2 === 0 ? 'isr-changed' : 'leader-elected',
@@ -14,7 +14,8 @@ describe('cluster event history', () => {
 
   it('pages from any sequence number and filters by kind and subject', () => {
     const journal = new Journal();
-    for (let n = 1; n <= 10; n++) journal.append([event(n)], { wallMs: 1, revision: revision(n) });
+    for (let n = 1; n <= 10; n++)
+      journal.append([event(n)], { timestampMs: 1, revision: revision(n) });
     const read = (query: object) => journal.read({ fromSequence: 0, limit: 100, ...query });
     expect(read({}).events.map(({ sequence }) => sequence)).toEqual([
       1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
@@ -36,13 +37,14 @@ describe('cluster event history', () => {
       const fromSequence = standby.nextSequence - 1;
       standby.follow(active.read({ fromSequence, limit }).events);
     };
-    for (let n = 1; n <= 10; n++) active.append([event(n)], { wallMs: n, revision: revision(n) });
+    for (let n = 1; n <= 10; n++)
+      active.append([event(n)], { timestampMs: n, revision: revision(n) });
     for (let page = 0; page < 5; page++) follow(4);
     expect(all(standby)).toEqual(all(active));
     // The standby continues the numbering when it records its own events.
-    standby.append([event(11)], { wallMs: 11, revision: revision(11) });
+    standby.append([event(11)], { timestampMs: 11, revision: revision(11) });
     expect(all(standby).at(-1)?.sequence).toBe(11);
-    active.append([event(12)], { wallMs: 12, revision: revision(12) });
+    active.append([event(12)], { timestampMs: 12, revision: revision(12) });
     for (let page = 0; page < 5; page++) follow(4);
     expect(all(standby)).toEqual(all(active));
   });

@@ -42,7 +42,7 @@ describe('queue changes', () => {
       eachRecord(encodeRecords(snapshotRecords(altered))),
     );
     expect(image.queues.values()).toMatchObject([
-      { queueId, settings: { topics: ['orders'], start: 'earliest', order: 'key' } },
+      { queueId, settings: { topics: ['orders'], from: 'earliest', order: 'key' } },
     ]);
   });
 

@@ -14,9 +14,9 @@ const read = (name: string) => readFileSync(new URL(`certificates/${name}`, impo
 function credentials(name: 'node' | 'stranger'): LinkCredentials {
   return {
     key: read(`${name}.key`),
-    certificate: read(`${name}.pem`),
+    cert: read(`${name}.pem`),
     ca: read(name === 'node' ? 'authority.pem' : 'foreign-authority.pem'),
-    serverName: 'highwater-node',
+    servername: 'highwater-node',
   };
 }
 
@@ -56,7 +56,7 @@ describe('inter-node link mutual TLS', () => {
   test('rejects a client-only certificate from a trusted CA', async () => {
     const both = Buffer.concat([read('authority.pem'), read('clients-authority.pem')]);
     const target = await createWorld(() => ({ ...credentials('node'), ca: both })).node(2);
-    const own = { key: read('client.key'), certificate: read('client.pem') };
+    const own = { key: read('client.key'), cert: read('client.pem') };
     const client = await createWorld(() => ({ ...credentials('node'), ...own })).node(1);
     const accepted = acceptAll(target, 'control');
     const seen = recorder();
@@ -77,7 +77,7 @@ describe('inter-node link mutual TLS', () => {
 
   test('fails to connect to a peer whose certificate is for another host name', async () => {
     const target = await createWorld(() => credentials('node')).node(2);
-    const otherName = { ...credentials('node'), serverName: 'another-cluster' };
+    const otherName = { ...credentials('node'), servername: 'another-cluster' };
     const node = await createWorld(() => otherName).node(1);
     const seen = recorder();
     node.endpoint.open(target.address, 'control', seen);

@@ -12,17 +12,17 @@ import { text, timeoutMs } from '../rpc-fixture.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 
 const pem = (name: string) => readFileSync(new URL(`./certificates/${name}.pem`, import.meta.url));
-const serverTls: ServerTls = { certificate: pem('server'), key: pem('server.key') };
+const serverTls: ServerTls = { cert: pem('server'), key: pem('server.key') };
 const mutualTls: ServerTls = { ...serverTls, clientCa: pem('authority') };
 const renewedTls: ServerTls = {
-  certificate: pem('renewed-server'),
+  cert: pem('renewed-server'),
   key: pem('renewed-server.key'),
 };
 const trusting: ClientTls = { ca: pem('authority') };
-const alice: ClientTls = { ...trusting, certificate: pem('alice'), key: pem('alice.key') };
+const alice: ClientTls = { ...trusting, cert: pem('alice'), key: pem('alice.key') };
 const untrusted: ClientTls = {
   ...trusting,
-  certificate: pem('stranger'),
+  cert: pem('stranger'),
   key: pem('stranger.key'),
 };
 
@@ -96,7 +96,7 @@ describe('gRPC over TLS', () => {
   it('escapes commas so that one subject cannot impersonate another', async () => {
     const clientCa = Buffer.concat([pem('authority'), pem('open-authority')]);
     await start({ ...mutualTls, clientCa });
-    const impostor = { ...trusting, certificate: pem('poser'), key: pem('poser.key') };
+    const impostor = { ...trusting, cert: pem('poser'), key: pem('poser.key') };
     expect(await callEcho(impostor)).toBe('O=example\\,CN=alice');
     expect(await callEcho(alice)).toBe('O=example,CN=alice');
   });

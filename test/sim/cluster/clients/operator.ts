@@ -80,18 +80,22 @@ export class SimOperator {
     if (this.#swarm.forgetsMs !== undefined && (choice === 2 || choice === 4)) return undefined;
     switch (choice) {
       case 0:
-        return this.#attempt('elect', () => admin?.elect(target, { leader: node, ...callOptions }));
+        return this.#attempt('elect', () =>
+          admin?.electLeader(target, { leader: node, ...callOptions }),
+        );
       case 1:
-        return this.#attempt('elect preferred', () => admin?.elect(target, callOptions));
+        return this.#attempt('elect preferred', () => admin?.electLeader(target, callOptions));
       case 2: {
         const replicas = this.#sample(brokers, plan.replicationFactor);
-        return this.#attempt('reassign', () => admin?.reassign(target, replicas, callOptions));
+        return this.#attempt('reassign', () =>
+          admin?.reassignPartition(target, replicas, callOptions),
+        );
       }
       case 3: {
         const isDrained = this.#drained.has(node);
         if (isDrained) return this.#undoDrain(node);
         this.#drained.add(node);
-        return this.#attempt('drain', () => admin?.drain(node, callOptions));
+        return this.#attempt('drain', () => admin?.drainBroker(node, callOptions));
       }
       case 4:
         return this.#attempt('alter', () =>
@@ -112,7 +116,7 @@ export class SimOperator {
     const leader = state?.replicas.find((node) => node !== state.leader);
     if (leader === undefined || state?.successor !== undefined) return this.#keepBusy(target);
     return this.#attempt('retry transfer', () =>
-      this.#client?.admin.elect(target, { leader, timeoutMs: 100 }),
+      this.#client?.admin.electLeader(target, { leader, timeoutMs: 100 }),
     );
   }
 
@@ -132,14 +136,16 @@ export class SimOperator {
     const others = state?.isr.filter((node) => node !== state.leader) ?? [];
     if (others.length === 0 || state?.successor !== undefined) return undefined;
     const options = { leader: choose(this.#random, others), timeoutMs: 100 };
-    return this.#attempt('transfer leadership', () => this.#client?.admin.elect(target, options));
+    return this.#attempt('transfer leadership', () =>
+      this.#client?.admin.electLeader(target, options),
+    );
   }
 
   /** Starts, cancels or replaces a reassignment, keeping enough replicas for this run's faults. */
   async #reassign(target: TopicPartition, brokers: readonly number[]): Promise<unknown> {
     const admin = this.#client?.admin;
     const reassign = (action: string, replicas: readonly number[]): Promise<boolean> =>
-      this.#attempt(action, () => admin?.reassign(target, replicas, callOptions));
+      this.#attempt(action, () => admin?.reassignPartition(target, replicas, callOptions));
     const state = this.#find(target)?.state;
     if (state === undefined) return undefined;
     const staying = targetReplicas(state);
@@ -209,7 +215,7 @@ export class SimOperator {
     this.#drained.delete(node);
     while (
       !(await this.#attempt('undo drain', () =>
-        this.#client?.admin.drain(node, { undo: true, ...callOptions }),
+        this.#client?.admin.drainBroker(node, { undo: true, ...callOptions }),
       ))
     )
       await this.#cluster.world.sleep(200);

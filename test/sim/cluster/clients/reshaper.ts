@@ -93,7 +93,7 @@ export class SimReshaper {
     await this.#attempt('spread', async (admin) => {
       const { moves } = await admin.planSpread(callOptions);
       for (const { topic, partition, to } of moves.slice(0, 3))
-        await admin.reassign({ topic, partition }, to, callOptions);
+        await admin.reassignPartition({ topic, partition }, to, callOptions);
     });
   }
 
@@ -117,7 +117,7 @@ export class SimReshaper {
 
   /** Repeats the removal request, and restarts the broker once it is gone. */
   async #continueRemoval(node: SimNode): Promise<void> {
-    const code = await this.#attempt('remove', (admin) => admin.remove(node.id, callOptions));
+    const code = await this.#attempt('remove', (admin) => admin.removeBroker(node.id, callOptions));
     if (code === 'INVALID_REPLICATION_FACTOR') this.#leaving = undefined;
     if (code === goneCode) this.#rejoin(node);
   }
@@ -125,7 +125,7 @@ export class SimReshaper {
   /** Cancels the removal, or restarts the broker if the removal has completed. */
   async #cancelRemoval(node: SimNode): Promise<void> {
     const code = await this.#attempt('undo remove', (admin) =>
-      admin.drain(node.id, { undo: true, ...callOptions }),
+      admin.drainBroker(node.id, { undo: true, ...callOptions }),
     );
     if (code === undefined) this.#leaving = undefined;
     if (code === goneCode) this.#rejoin(node);

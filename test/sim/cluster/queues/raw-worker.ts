@@ -6,7 +6,7 @@ import {
   deliveryService,
   type ReceiveRequest,
 } from '../../../../proto/generated/highwater/v1/delivery.ts';
-import type { Acknowledgement, Disposition } from '../../../../proto/model/delivery.ts';
+import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
 import { HighwaterError, isErrorCode } from '../../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
@@ -24,9 +24,9 @@ export interface RawJob {
 
 export function acknowledgementOf(
   { offset, attempt }: Omit<RawJob, 'value'>,
-  disposition: Disposition,
+  type: AcknowledgeType,
 ): Acknowledgement {
-  return { firstOffset: offset, lastOffset: offset, attempt, disposition };
+  return { firstOffset: offset, lastOffset: offset, attempt, type };
 }
 
 export class RawWorker {

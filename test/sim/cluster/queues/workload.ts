@@ -5,7 +5,7 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
-import { type Disposition, deliverAtHeader } from '../../../../proto/model/delivery.ts';
+import { type AcknowledgeType, deliverAtHeader } from '../../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
@@ -26,7 +26,7 @@ const lockMs = 400;
 const auditMs = 120_000;
 const drainMs = 30_000;
 const jobsPartition = { topic: queueTopics.jobs, partition: 0 };
-const dispositions: readonly Disposition[] = [
+const acknowledgeTypes: readonly AcknowledgeType[] = [
   'accept',
   'accept',
   'accept',
@@ -251,31 +251,35 @@ export class SimQueues {
     if (random.below(15) === 0) return;
     if (this.#plan.hasTransactions && random.below(2) === 0)
       return this.#transact(worker, producer, jobs);
-    await this.#acknowledge(worker, jobs, () => choose(random, dispositions));
+    await this.#acknowledge(worker, jobs, () => choose(random, acknowledgeTypes));
     if (random.below(4) === 0) await this.#acknowledge(worker, jobs, () => 'accept');
   }
 
-  async #acknowledge(worker: RawWorker, jobs: Held[], decide: () => Disposition): Promise<void> {
+  async #acknowledge(
+    worker: RawWorker,
+    jobs: Held[],
+    decide: () => AcknowledgeType,
+  ): Promise<void> {
     const { world } = this.#cluster;
     const sent = jobs.map((job) => ({
       job,
-      disposition: decide(),
+      type: decide(),
       acceptedBefore: job.acceptedAtMs,
     }));
-    for (const { job, disposition } of sent) {
-      if (disposition !== 'renew') job.heldUntilMs = 0;
-      if (disposition === 'accept') job.acceptedAtMs ??= world.time.now();
+    for (const { job, type } of sent) {
+      if (type !== 'renew') job.heldUntilMs = 0;
+      if (type === 'accept') job.acceptedAtMs ??= world.time.now();
     }
     const refused = await worker.acknowledge(
-      sent.map(({ job, disposition }) => acknowledgementOf(job, disposition)),
+      sent.map(({ job, type }) => acknowledgementOf(job, type)),
     );
-    const outcomes = sent.map(({ job, disposition, acceptedBefore }) => {
+    const outcomes = sent.map(({ job, type, acceptedBefore }) => {
       const outcome =
         refused.find(
           ({ firstOffset, lastOffset }) => firstOffset <= job.offset && job.offset <= lastOffset,
-        )?.code ?? disposition;
+        )?.code ?? type;
       world.reach(`job ${outcome}`);
-      if (outcome !== disposition) job.acceptedAtMs = acceptedBefore;
+      if (outcome !== type) job.acceptedAtMs = acceptedBefore;
       if (['accept', 'reject', 'RECORD_FINISHED'].includes(outcome)) this.#history.onConfirmed(job);
       return `${job.offset} ${outcome}`;
     });
@@ -313,7 +317,7 @@ export class SimQueues {
       await world.sleep(random.below(2_500))
     ) {
       await admin
-        .elect(choose(random, [jobsPartition, shard]), {
+        .electLeader(choose(random, [jobsPartition, shard]), {
           leader: choose(random, brokers).id,
           timeoutMs: 500,
         })

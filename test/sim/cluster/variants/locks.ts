@@ -145,7 +145,7 @@ export class SimLocks {
       await this.#cluster.world.sleep(random.below(2_000));
       const leader = choose(random, this.#cluster.brokers).id;
       await client.admin
-        .elect(choose(random, targets), { leader, timeoutMs: 500, signal })
+        .electLeader(choose(random, targets), { leader, timeoutMs: 500, signal })
         .catch(() => undefined);
     }
     await client.close();

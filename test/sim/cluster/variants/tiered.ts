@@ -25,7 +25,7 @@ export const tieredGoals: readonly string[] = [
   'bucket write delayed past its timeout',
   'remote-upload-failed FENCED_LEADER_EPOCH',
   'remote-upload-failed REMOTE_STORAGE_UNAVAILABLE',
-  'remote-read-failed DAMAGED_LOG',
+  'remote-read-failed CORRUPT_LOG',
   'manifest page listed',
   'remote start raised',
   'orphan removed',
@@ -156,7 +156,7 @@ export class SimTiering {
       brokers: cluster.addresses,
     });
     const { admin } = await this.#client;
-    await admin.elect(
+    await admin.electLeader(
       { topic: topic.name, partition: state.partition },
       { leader, timeoutMs: slowMs },
     );

@@ -134,7 +134,7 @@ export class UncleanOperator {
     const target = { topic: topic.name, partition: state.partition };
     const action = `operator: elect ${Object.keys(options).join(' ')}`;
     try {
-      await (await this.#client).admin.elect(target, { ...options, timeoutMs: 2_000 });
+      await (await this.#client).admin.electLeader(target, { ...options, timeoutMs: 2_000 });
       world.reach(action);
     } catch (caught) {
       const { code, message } = HighwaterError.from(caught);

@@ -1065,7 +1065,7 @@ export const ReadEventsResponse = {
 
 export interface RecordedEvent {
   readonly sequence: number;
-  readonly wallMs: number;
+  readonly timestampMs: number;
   readonly kind: string;
   readonly subject: string;
   readonly reason: string;
@@ -1076,7 +1076,7 @@ export interface RecordedEvent {
 export const RecordedEvent = {
   write(message: RecordedEvent, writer: Writer): Writer {
     if (message.sequence !== 0) writeVarint64(writer.uint32(8), 'uint64', message.sequence);
-    if (message.wallMs !== 0) writeVarint64(writer.uint32(16), 'int64', message.wallMs);
+    if (message.timestampMs !== 0) writeVarint64(writer.uint32(16), 'int64', message.timestampMs);
     if (message.kind.length > 0) writer.uint32(26).string(message.kind);
     if (message.subject.length > 0) writer.uint32(34).string(message.subject);
     if (message.reason.length > 0) writer.uint32(42).string(message.reason);
@@ -1089,7 +1089,7 @@ export const RecordedEvent = {
   },
   read(reader: Reader, end: number): RecordedEvent {
     let sequence_: number = 0;
-    let wallMs_: number = 0;
+    let timestampMs_: number = 0;
     let kind_: string = '';
     let subject_: string = '';
     let reason_: string = '';
@@ -1099,7 +1099,7 @@ export const RecordedEvent = {
       const tag = reader.tag();
       switch (tag) {
         case 8: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
-        case 16: wallMs_ = readVarint64(reader, 'int64', 'wall_ms'); break;
+        case 16: timestampMs_ = readVarint64(reader, 'int64', 'timestamp_ms'); break;
         case 26: kind_ = countValue(reader.string()); break;
         case 34: subject_ = countValue(reader.string()); break;
         case 42: reason_ = countValue(reader.string()); break;
@@ -1118,7 +1118,7 @@ export const RecordedEvent = {
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, wallMs: wallMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
+    return { sequence: sequence_, timestampMs: timestampMs_, kind: kind_, subject: subject_, reason: reason_, details: details_, revision: revision_ };
   },
   decode(bytes: Uint8Array): RecordedEvent {
     return decodeMessage('RecordedEvent', bytes, (reader) => RecordedEvent.read(reader, reader.len));

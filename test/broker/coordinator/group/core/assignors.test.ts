@@ -18,7 +18,7 @@ function topic(name: string, partitions: number): AssignableTopic {
 
 function members(count: number, topics: readonly AssignableTopic[]) {
   return Array.from({ length: count }, (_, index) => ({
-    member: `m${index}`,
+    memberId: `m${index}`,
     instanceId: '',
     topics,
     target: new Set<PartitionKey>(),
@@ -31,8 +31,12 @@ describe('uniform assignor', () => {
     const lookups = (partitions: number): number => {
       const topics = [topic('a', partitions)];
       const all = Array.from({ length: partitions }, (_, at) => partitionKey(topicIdFor('a'), at));
-      const holder = { member: 'holder', instanceId: '', topics, target: new Set(all) };
-      const candidates = [...idle, holder, { ...holder, member: 'new', target: new Set<never>() }];
+      const holder = { memberId: 'holder', instanceId: '', topics, target: new Set(all) };
+      const candidates = [
+        ...idle,
+        holder,
+        { ...holder, memberId: 'new', target: new Set<never>() },
+      ];
       expect(assign('uniform', candidates).get('new')?.size).toBe(partitions / 2);
       return countCalls(Set.prototype, 'has', () => assign('uniform', candidates));
     };
@@ -59,7 +63,7 @@ describe('uniform assignor', () => {
     for (const count of [1, 2, 3, 4]) {
       const candidates = members(count, topics).map((candidate) => ({
         ...candidate,
-        target: targets.get(candidate.member) ?? candidate.target,
+        target: targets.get(candidate.memberId) ?? candidate.target,
       }));
       targets = assign('uniform', candidates);
       for (const target of targets.values()) {
@@ -79,7 +83,7 @@ describe('uniform assignor', () => {
     const all = assign('uniform', members(1, topics));
     const both = members(2, topics).map((candidate) => ({
       ...candidate,
-      target: all.get(candidate.member) ?? candidate.target,
+      target: all.get(candidate.memberId) ?? candidate.target,
     }));
     const taken = [...(assign('uniform', both).get('m1') ?? [])];
     expect(taken.filter((key) => parsePartitionKey(key).topicId === topicIdFor('z'))).toHaveLength(
@@ -94,11 +98,11 @@ describe('uniform assignor', () => {
         const before = assign('uniform', members(count, topics));
         const kept = members(count - 1, topics).map((candidate) => ({
           ...candidate,
-          target: before.get(candidate.member) ?? new Set<PartitionKey>(),
+          target: before.get(candidate.memberId) ?? new Set<PartitionKey>(),
         }));
         const after = assign('uniform', kept);
-        for (const { member, target } of kept)
-          for (const key of target) expect(after.get(member)?.has(key)).toBe(true);
+        for (const { memberId, target } of kept)
+          for (const key of target) expect(after.get(memberId)?.has(key)).toBe(true);
       }),
     );
   });

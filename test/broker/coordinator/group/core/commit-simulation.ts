@@ -100,7 +100,7 @@ class CommitSimulation {
   #resetOffsets(): void {
     const hasMembers = this.#group.members.size > 0;
     const keys = [...this.#group.offsets.keys()];
-    const commit = { member: '', generation: 0, offsets: keys.map((key) => entry(key, 0)) };
+    const commit = { memberId: '', generation: 0, offsets: keys.map((key) => entry(key, 0)) };
     if (hasMembers) this.#commit(commit);
   }
 
@@ -109,20 +109,20 @@ class CommitSimulation {
   }
 
   /** Consumes one record from each owned partition, and commits. */
-  #sendCommit(member: string, { sent, generation, positions }: Actor): void {
+  #sendCommit(memberId: string, { sent, generation, positions }: Actor): void {
     const offsets: Commit['offsets'][number][] = [];
     for (const [key, at] of positions) {
       positions.set(key, at + 1);
       offsets.push(entry(key, at + 1));
     }
-    sent.push({ kind: 'commit', commit: { member, generation, offsets } });
+    sent.push({ kind: 'commit', commit: { memberId, generation, offsets } });
   }
 
-  #deliver(member: string, { sent }: Actor): void {
+  #deliver(memberId: string, { sent }: Actor): void {
     const message = sent.shift();
     if (message?.kind === 'commit') this.#commit(message.commit);
     if (message?.kind !== 'owned') return;
-    this.#apply(decideOwned(this.#group, { ...message, member }).records);
+    this.#apply(decideOwned(this.#group, { ...message, memberId }).records);
   }
 
   #commit(commit: Commit): void {
@@ -143,17 +143,17 @@ class CommitSimulation {
       if (record.kind !== 'member') continue;
       const partitions = [...currentAssignment(record.member).keys()];
       const { generation } = this.#group;
-      this.#actors.get(record.member.member)?.assignments.push({ generation, partitions });
+      this.#actors.get(record.member.memberId)?.assignments.push({ generation, partitions });
     }
   }
 
   /** Each partition has at most one holder, and only that member consumes it. */
   #check(): void {
     const holders = new Map<PartitionKey, string>();
-    for (const { member, held } of this.#group.members.values()) {
+    for (const { memberId, held } of this.#group.members.values()) {
       for (const key of held.keys()) {
         if (holders.has(key)) throw new Violation(`6.11 ${key} is held twice`);
-        holders.set(key, member);
+        holders.set(key, memberId);
       }
     }
     for (const [name, { positions }] of this.#actors) {

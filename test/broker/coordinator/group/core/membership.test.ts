@@ -54,7 +54,7 @@ describe('group membership', () => {
     group = apply(group, decideJoin(group, joinRequest('m2', ['a']), catalog));
     expect(sizes(group)).toEqual([2, 0]);
     const partitions = new Set([...currentAssignment(group.members.get('m1') as never).keys()]);
-    const stale = { member: 'm1', generation: 1, partitions };
+    const stale = { memberId: 'm1', generation: 1, partitions };
     expect(decideOwned(group, stale).records).toEqual([]);
     group = apply(group, decideOwned(group, { ...stale, generation: 2 }));
     expect(sizes(group)).toEqual([2, 2]);
@@ -75,7 +75,7 @@ describe('group membership', () => {
     group.members.set('other', { ...other, held });
     group = apply(
       group,
-      decideOwned(group, { member: 'm1', generation: 3, partitions: new Set() }),
+      decideOwned(group, { memberId: 'm1', generation: 3, partitions: new Set() }),
     );
     expect(scans).toBe(0);
     expect(sizes(group)).toEqual([2, 2, 2]);
@@ -108,24 +108,24 @@ describe('group membership', () => {
       metadata: '',
       committedAtMs: 0,
     };
-    const old = { member: 'm1', generation: before, offsets: [entry] };
+    const old = { memberId: 'm1', generation: before, offsets: [entry] };
     expect(decideCommit(group, old).errors).toEqual(['UNKNOWN_MEMBER']);
-    expect(decideCommit(group, { ...old, member: 'm2' }).errors).toEqual(['STALE_GENERATION']);
-    const fresh = { member: 'm2', generation: group.generation, offsets: [entry] };
+    expect(decideCommit(group, { ...old, memberId: 'm2' }).errors).toEqual(['STALE_GENERATION']);
+    const fresh = { memberId: 'm2', generation: group.generation, offsets: [entry] };
     expect(decideCommit(group, fresh).errors).toEqual([undefined]);
   });
 
   it('keeps the range of a restarted static member in the next rebalance', () => {
     const range = (instanceId: string) => ({ instanceId, assignor: 'range' });
     let group = emptyGroup('g');
-    for (const [member, instanceId] of [
+    for (const [memberId, instanceId] of [
       ['m1', 'one'],
       ['m2', 'two'],
       ['m3', 'one'],
     ] as const)
       group = apply(
         group,
-        decideJoin(group, joinRequest(member, ['b'], range(instanceId)), catalog),
+        decideJoin(group, joinRequest(memberId, ['b'], range(instanceId)), catalog),
       );
     group = apply(group, decideRebalance(group, catalog));
     expect([...(group.members.get('m3')?.target ?? [])]).toEqual([
@@ -151,10 +151,10 @@ describe('group membership', () => {
 
   it('rejects a member that switches to the instance ID of another member', () => {
     let group = emptyGroup('g');
-    for (const member of ['m1', 'm2'])
+    for (const memberId of ['m1', 'm2'])
       group = apply(
         group,
-        decideJoin(group, joinRequest(member, ['a'], { instanceId: member }), catalog),
+        decideJoin(group, joinRequest(memberId, ['a'], { instanceId: memberId }), catalog),
       );
     const again = (instanceId: string) =>
       decideJoin(group, joinRequest('m1', ['a'], { instanceId }), catalog);
@@ -179,7 +179,7 @@ describe('group membership', () => {
     expect(group.generation).toBe(11);
     const entry = { partition: key(0), offset: offset(5), leaderEpoch: leaderEpoch(1) };
     const late = { ...entry, metadata: '', committedAtMs: 0 };
-    const commit = { member: 'm1', generation: 10, offsets: [late] };
+    const commit = { memberId: 'm1', generation: 10, offsets: [late] };
     expect(decideCommit(group, commit).errors).toEqual(['STALE_GENERATION']);
     const other = apply(group, decideJoin(group, { ...back, generation: 20 }, catalog));
     expect(other.generation).toBe(21);
@@ -225,11 +225,11 @@ describe('group membership', () => {
     };
     const all = { subscription: { topics: [], pattern: '.*' } };
     const scansPerJoin = Array.from({ length: 5 }, (_, at) => `m${at}`).reduce(
-      ({ group, counts }, member) => {
+      ({ group, counts }, memberId) => {
         scans = 0;
         const joined = apply(
           group,
-          decideJoin(group, joinRequest(member, [], all), topicCatalog(watched, patterns)),
+          decideJoin(group, joinRequest(memberId, [], all), topicCatalog(watched, patterns)),
         );
         return { group: joined, counts: [...counts, scans] };
       },
@@ -251,7 +251,7 @@ describe('group membership', () => {
       metadata: '',
       committedAtMs: 0,
     };
-    const outside = { member: '', generation: 0, offsets: [entry] };
+    const outside = { memberId: '', generation: 0, offsets: [entry] };
     expect(decideCommit(group, outside).errors).toEqual(['GROUP_NOT_EMPTY']);
     const empty = apply(group, decideRemoval(group, ['m1'], catalog));
     expect(decideCommit(empty, outside).errors).toEqual([undefined]);

@@ -49,10 +49,10 @@ class GroupModel {
     for (const record of decision.records) {
       if (record.kind !== 'member') continue;
       const { generation } = this.group;
-      const member = this.group.members.get(record.member.member);
+      const member = this.group.members.get(record.member.memberId);
       if (member === undefined) continue;
       const assignments = { generation, partitions: currentAssignment(member) };
-      this.actors.get(member.member)?.assignments.push(assignments);
+      this.actors.get(member.memberId)?.assignments.push(assignments);
     }
     this.check();
   }
@@ -63,7 +63,7 @@ class GroupModel {
     for (const member of this.group.members.values()) {
       for (const key of member.held.keys()) {
         expect(holders.get(key), `${key} is held once`).toBeUndefined();
-        holders.set(key, member.member);
+        holders.set(key, member.memberId);
       }
     }
     for (const [name, actor] of this.actors) {
@@ -90,7 +90,7 @@ class GroupModel {
 
   own(name: string, actor: Actor): void {
     const owned = {
-      member: name,
+      memberId: name,
       generation: actor.generation,
       partitions: new Set(actor.held.keys()),
     };
@@ -109,7 +109,7 @@ class GroupModel {
       committedAtMs: 0,
     }));
     const { generation } = actor;
-    const decision = decideCommit(this.group, { member: name, generation, offsets });
+    const decision = decideCommit(this.group, { memberId: name, generation, offsets });
     decision.errors.forEach((error, index) => {
       const item = offsets[index];
       if (item === undefined) return;

@@ -9,14 +9,14 @@ const batch = (firstOffset: number, lastOffset: number, ...acknowledgeTypes: num
 });
 
 describe('decodeAcknowledgements', () => {
-  it('merges adjacent offsets of one disposition, and accepts gaps', () => {
+  it('merges adjacent offsets of one type, and accepts gaps', () => {
     expect(
       decodeAcknowledgements([batch(0, 9, 1), batch(10, 12, 0, 2, 4), batch(14, 14, 4)]),
     ).toEqual([
-      { firstOffset: 0, lastOffset: 10, disposition: 'accept' },
-      { firstOffset: 11, lastOffset: 11, disposition: 'release' },
-      { firstOffset: 12, lastOffset: 12, disposition: 'renew' },
-      { firstOffset: 14, lastOffset: 14, disposition: 'renew' },
+      { firstOffset: 0, lastOffset: 10, type: 'accept' },
+      { firstOffset: 11, lastOffset: 11, type: 'release' },
+      { firstOffset: 12, lastOffset: 12, type: 'renew' },
+      { firstOffset: 14, lastOffset: 14, type: 'renew' },
     ]);
   });
 

@@ -13,8 +13,8 @@ const limitReached = { errorCode: kafkaErrors.SHARE_SESSION_LIMIT_REACHED };
 function fixture() {
   const sessions = new ShareSessions(32 * 1024);
   const lost: string[] = [];
-  const step = (member: string, epoch: number, added: number[] = [], forgotten: number[] = []) =>
-    sessions.advance(worker(member), {
+  const step = (memberId: string, epoch: number, added: number[] = [], forgotten: number[] = []) =>
+    sessions.advance(worker(memberId), {
       epoch,
       added: partitions(...added),
       forgotten: partitions(...forgotten),
@@ -22,9 +22,9 @@ function fixture() {
   const connect = (serial: number) => {
     const socket = new AbortController();
     const owner = { serial, closed: socket.signal };
-    const open = (member: string) => {
-      sessions.open(worker(member), owner, () => lost.push(member));
-      return step(member, 0);
+    const open = (memberId: string) => {
+      sessions.open(worker(memberId), owner, () => lost.push(memberId));
+      return step(memberId, 0);
     };
     return { open, close: () => socket.abort() };
   };
