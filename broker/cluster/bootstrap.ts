@@ -12,8 +12,9 @@
  */
 import type { DiscoverResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { type Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
-import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
+import { PeerClient, serveMethod } from '../../proto/link/calls.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
+import { acceptRequests } from '../../proto/link/requests.ts';
 import { defaultLinkTimings } from '../../proto/link/timings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
@@ -54,8 +55,8 @@ export async function joinOrBootstrap(options: BootstrapOptions): Promise<void> 
     'control',
     () => ({
       calls: new Map([
-        controlHandler(controlMethods.discover, (request) => bootstrap.handleDiscover(request)),
-        controlHandler(controlMethods.register, rejectRegistration),
+        serveMethod(controlMethods.discover, (request) => bootstrap.handleDiscover(request)),
+        serveMethod(controlMethods.register, rejectRegistration),
       ]),
     }),
     { clock, logger },
@@ -86,7 +87,7 @@ function rejectRegistration(): Promise<never> {
 
 class Bootstrap {
   readonly #options: BootstrapOptions;
-  readonly #requests = new Map<NodeId, LinkRequests>();
+  readonly #peers: PeerClient;
   /** The latest responses of the voters that are still unformatted. */
   readonly #emptyVoters = new Map<NodeId, DiscoverResponse>();
   #lastLoggedAbsent = '';
@@ -97,6 +98,7 @@ class Bootstrap {
 
   constructor(options: BootstrapOptions) {
     this.#options = options;
+    this.#peers = new PeerClient(options);
   }
 
   /** Reports this node's storage and cluster IDs, after accepting any proposal that includes it. */
@@ -153,7 +155,7 @@ class Bootstrap {
   }
 
   close(): void {
-    for (const requests of this.#requests.values()) requests.close();
+    this.#peers.disconnect();
   }
 
   /**
@@ -222,10 +224,9 @@ class Bootstrap {
   ): Promise<ClusterId | undefined> {
     const { nodeId, storageId: localStorageId } = this.#options;
     try {
-      const requests = this.#requestsTo(voter);
       const request = { nodeId, storageId: localStorageId, formation };
-      const response = await callControl(
-        requests,
+      const response = await this.#peers.call(
+        voter,
         controlMethods.discover,
         request,
         requestTimeoutMs,
@@ -236,16 +237,5 @@ class Bootstrap {
       this.#emptyVoters.delete(voter.nodeId);
     }
     return undefined;
-  }
-
-  #requestsTo(voter: PeerAddress): LinkRequests {
-    const open = this.#requests.get(voter.nodeId);
-    if (open !== undefined) return open;
-    const { endpoint, clock, logger } = this.#options;
-    const onClose = (): void => void this.#requests.delete(voter.nodeId);
-    const link = { to: voter, kind: 'control' } as const;
-    const requests = openRequests(endpoint, link, { onClose }, { clock, logger });
-    this.#requests.set(voter.nodeId, requests);
-    return requests;
   }
 }

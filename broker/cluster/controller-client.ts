@@ -3,7 +3,7 @@
 import type { ReportHangingTransactionRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
-import { type ControlMethod, controlMethods } from '../../proto/link/control-methods.ts';
+import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
@@ -125,7 +125,7 @@ export class ControllerClient implements ControllerGateway {
   }
 
   /** Adds an event to the journal if a controller can be reached. The broker's log has it either way. */
-  #report<Request, Response>(method: ControlMethod<Request, Response>, request: Request): void {
+  #report<Request, Response>(method: PeerMethod<Request, Response>, request: Request): void {
     const { links, metadata } = this.#options;
     if (metadata.activeController === undefined) return;
     links.call(metadata.activeController, method, request, attemptTimeoutMs).catch(() => undefined);
@@ -147,7 +147,7 @@ export class ControllerClient implements ControllerGateway {
    * cancelled request counts against no limit, and could be applied long after its client moved on.
    */
   async #callWithRetries<Request, Response>(
-    method: ControlMethod<Request, Response>,
+    method: PeerMethod<Request, Response>,
     request: Request,
     wait: ControllerWait,
   ): Promise<Response> {

@@ -8,12 +8,8 @@
  */
 
 import { ActiveNotice } from '../../proto/generated/highwater/peer/v1/control.ts';
-import {
-  type ControlMethod,
-  callControl,
-  controlMethods,
-  controlNotices,
-} from '../../proto/link/control-methods.ts';
+import { callOnStream } from '../../proto/link/calls.ts';
+import { controlMethods, controlNotices, type PeerMethod } from '../../proto/link/methods.ts';
 import { type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -88,7 +84,7 @@ export class ControllerLinks {
 
   call<Request, Response>(
     controller: NodeId,
-    method: ControlMethod<Request, Response>,
+    method: PeerMethod<Request, Response>,
     message: Request,
     timeoutMs: number,
   ): Promise<Response> {
@@ -102,7 +98,7 @@ export class ControllerLinks {
       const text = `too many requests in flight to controller ${controller} (limit ${maxClientRequests}); retry later`;
       return Promise.reject(new HighwaterError('OVERLOADED', text));
     }
-    return callControl(requests, method, message, timeoutMs);
+    return callOnStream(requests, method, message, timeoutMs);
   }
 
   close(): void {

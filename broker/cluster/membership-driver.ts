@@ -6,7 +6,7 @@ import type {
   HeartbeatResponse,
   RegisterBrokerRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { controlMethods } from '../../proto/link/control-methods.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';

@@ -1,7 +1,7 @@
 /** Assembles the web console's data sources: the live feed and the pool of cluster clients. */
 
 import type { Client } from '../../client/index.ts';
-import { controlMethods } from '../../proto/link/control-methods.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';

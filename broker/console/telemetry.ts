@@ -9,33 +9,22 @@ import type {
   ConsumerPosition,
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
 import {
-  MeasureLagRequest,
-  MeasureLagResponse,
-  ReadTelemetryRequest,
   ReadTelemetryResponse,
   type TopicTelemetry,
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
-import {
-  acceptRequests,
-  type LinkCallHandler,
-  type LinkRequests,
-  openRequests,
-} from '../../proto/link/requests.ts';
+import { PeerClient, type PeerClientOptions, serveMethod } from '../../proto/link/calls.ts';
+import { telemetryMethods } from '../../proto/link/methods.ts';
+import { acceptRequests } from '../../proto/link/requests.ts';
 import type { NodeId, TopicId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
-import type { Logger } from '../../proto/runtime/logger.ts';
+import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { monitorLoopDelay } from '../metrics/loop-delay.ts';
 import type { NodeView } from '../metrics/node-view.ts';
 
-export interface PeerTelemetryOptions {
+export interface PeerTelemetryOptions extends PeerClientOptions {
   readonly nodeId: NodeId;
-  readonly endpoint: LinkEndpoint;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readLocal(): ReadTelemetryResponse;
   /** Measures consumer lag on this node's replicas, for another node's metrics. */
   readonly lagMeter?: ConsumerLagMeter;
@@ -47,42 +36,25 @@ export interface NodeTelemetry {
   readonly report: ReadTelemetryResponse;
 }
 
-interface Peer {
-  readonly address: PeerAddress;
-  readonly requests: LinkRequests;
-  isInFlight: boolean;
-}
-
-const readTelemetryMethod = 1;
-const measureLagMethod = 2;
 const timeoutMs = 2_000;
 
 export class PeerTelemetry {
   readonly #options: PeerTelemetryOptions;
-  readonly #peers = new Map<NodeId, Peer>();
+  readonly #peers: PeerClient;
+  /** The nodes with a request in flight. */
+  readonly #polling = new Set<NodeId>();
   readonly #latest = new Map<NodeId, NodeTelemetry>();
 
   constructor(options: PeerTelemetryOptions) {
     this.#options = options;
-    const { endpoint, clock, logger } = options;
-    acceptRequests(
-      endpoint,
-      'telemetry',
-      () => ({
-        calls: new Map<number, LinkCallHandler>([
-          [measureLagMethod, ({ payload }) => this.#serveLag(payload)],
-          [
-            readTelemetryMethod,
-            () =>
-              Promise.resolve({
-                header: new Uint8Array(0),
-                payload: ReadTelemetryResponse.encode(options.readLocal()),
-              }),
-          ],
-        ]),
-      }),
-      { clock, logger },
-    );
+    this.#peers = new PeerClient(options);
+    const calls = new Map([
+      serveMethod(telemetryMethods.readTelemetry, async () => options.readLocal()),
+      serveMethod(telemetryMethods.measureLag, async ({ positions }) => ({
+        lags: (await options.lagMeter?.measure(positions)) ?? [],
+      })),
+    ]);
+    acceptRequests(options.endpoint, 'telemetry', () => ({ calls }), options);
   }
 
   latest(node: NodeId): NodeTelemetry | undefined {
@@ -100,8 +72,7 @@ export class PeerTelemetry {
 
   /** Closes the streams to other nodes. The next `poll` reopens them. */
   disconnect(): void {
-    for (const { requests } of this.#peers.values()) requests.close();
-    this.#peers.clear();
+    this.#peers.disconnect();
   }
 
   /** Has another node measure consumer lag on its replicas. */
@@ -109,64 +80,19 @@ export class PeerTelemetry {
     address: PeerAddress,
     positions: readonly ConsumerPosition[],
   ): Promise<readonly ConsumerLag[]> {
-    const request = { header: new Uint8Array(0), payload: MeasureLagRequest.encode({ positions }) };
-    const { payload } = await this.#getPeer(address).requests.call(
-      measureLagMethod,
-      request,
-      timeoutMs,
-    );
-    return MeasureLagResponse.decode(payload).lags;
-  }
-
-  async #serveLag(request: Buffer) {
-    const { positions } = MeasureLagRequest.decode(request);
-    const lags = (await this.#options.lagMeter?.measure(positions)) ?? [];
-    return { header: new Uint8Array(0), payload: MeasureLagResponse.encode({ lags }) };
+    const { measureLag } = telemetryMethods;
+    return (await this.#peers.call(address, measureLag, { positions }, timeoutMs)).lags;
   }
 
   #pollPeer(address: PeerAddress): void {
-    const peer = this.#getPeer(address);
-    if (peer.isInFlight) return;
-    peer.isInFlight = true;
-    const request = Buffer.concat(ReadTelemetryRequest.encode({}));
-    const response = peer.requests
-      .call(readTelemetryMethod, { header: request }, timeoutMs)
-      .then(({ payload }) => ReadTelemetryResponse.decode(payload));
-    response.then(
-      (report) => {
-        peer.isInFlight = false;
-        this.#latest.set(address.nodeId, { receivedAt: this.#options.clock.now(), report });
-      },
-      () => {
-        peer.isInFlight = false;
-      },
-    );
-  }
-
-  #getPeer(address: PeerAddress): Peer {
-    const known = this.#peers.get(address.nodeId);
-    if (
-      known !== undefined &&
-      known.address.host === address.host &&
-      known.address.port === address.port
-    )
-      return known;
-    known?.requests.close();
-    const { endpoint, clock, logger } = this.#options;
-    const requests = openRequests(
-      endpoint,
-      { to: address, kind: 'telemetry' },
-      {
-        onClose: () => {
-          if (this.#peers.get(address.nodeId)?.requests === requests)
-            this.#peers.delete(address.nodeId);
-        },
-      },
-      { clock, logger },
-    );
-    const peer: Peer = { address, requests, isInFlight: false };
-    this.#peers.set(address.nodeId, peer);
-    return peer;
+    const { nodeId } = address;
+    if (this.#polling.has(nodeId)) return;
+    this.#polling.add(nodeId);
+    this.#peers
+      .call(address, telemetryMethods.readTelemetry, {}, timeoutMs)
+      .then((report) => this.#latest.set(nodeId, { receivedAt: this.#options.clock.now(), report }))
+      .catch(() => undefined)
+      .finally(() => this.#polling.delete(nodeId));
   }
 }
 

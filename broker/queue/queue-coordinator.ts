@@ -1,6 +1,7 @@
 /** The queue coordinator: the coordinator runtime on `__queues`, keyed by queue ID. */
 
 import type { OpenShareRequest } from '../../proto/generated/highwater/queue/v1/records.ts';
+import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import type { Random } from '../../proto/runtime/random.ts';
@@ -22,7 +23,6 @@ import {
   type ShareStore,
   shareRemoval,
 } from './core/share-store.ts';
-import { shareStoreMethods } from './methods.ts';
 import { queueMachine } from './queue-machine.ts';
 
 export type QueueCoordinator = CoordinatorRuntime<QueueShard>;
@@ -50,21 +50,21 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
   );
   const shardOf = ({ share }: { readonly share: string }) =>
     runtime.shardFor(parseShareKey(share).queueId);
-  calls.handle(shareStoreMethods.open, async (request) =>
+  calls.handle(brokerMethods.openShare, async (request) =>
     shardOf(request).open(request, random.uuid()),
   );
-  calls.handle(shareStoreMethods.read, async (request) => ({
+  calls.handle(brokerMethods.readShare, async (request) => ({
     blocks: await shardOf(request).read((store) => readBlocks(store, request)),
   }));
-  calls.handle(shareStoreMethods.write, async (request) => {
+  calls.handle(brokerMethods.writeShare, async (request) => {
     await shardOf(request).change((store) => decideWrite(store, request));
     return {};
   });
-  calls.handle(shareStoreMethods.replace, async (request) => {
+  calls.handle(brokerMethods.replaceShare, async (request) => {
     await shardOf(request).change((store) => decideReplace(store, request));
     return {};
   });
-  calls.handle(shareStoreMethods.list, async ({ queueId }) => ({
+  calls.handle(brokerMethods.listShares, async ({ queueId }) => ({
     shares: await runtime
       .shardFor(queueId)
       .read(({ heads }) =>

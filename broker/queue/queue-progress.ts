@@ -1,5 +1,6 @@
 /** Inspects and moves a queue's position in its partitions, from any broker. The caller authorizes. */
 
+import { brokerMethods } from '../../proto/link/methods.ts';
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -11,10 +12,10 @@ import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
-import { queueCallTimeoutMs, shareLeaderMethods, shareStoreMethods } from './methods.ts';
 import type { ShareLeader } from './share-leader.ts';
 import { type ShareStats } from './share-leader.ts';
 import type { ShareLeaders } from './share-leaders.ts';
+import { queueCallTimeoutMs } from './share-session.ts';
 
 export interface QueuePartitionStats extends TopicIdPartition, ShareStats {
   /** Set if the leader did not respond. Only `startOffset` and `dead` are known then. */
@@ -37,7 +38,7 @@ export class QueueProgress {
 
   constructor(options: QueueProgressOptions) {
     this.#options = options;
-    options.calls.handle(shareLeaderMethods.describe, ({ share }) =>
+    options.calls.handle(brokerMethods.describeShare, ({ share }) =>
       this.#withLeader(share, async (leader) => {
         // The counts are most needed when the log cannot be read.
         await leader.measureAge().catch(() => undefined);
@@ -46,7 +47,7 @@ export class QueueProgress {
         return stats;
       }),
     );
-    options.calls.handle(shareLeaderMethods.reset, (request) =>
+    options.calls.handle(brokerMethods.resetShare, (request) =>
       this.#withLeader(request.share, (leader) => leader.reset(request.offset).then(() => ({}))),
     );
   }
@@ -56,7 +57,7 @@ export class QueueProgress {
     await forEachConcurrent(partitions, concurrency, async (partition) => {
       await this.#options.calls.toLeader(
         partition,
-        shareLeaderMethods.describe,
+        brokerMethods.describeShare,
         { share: this.#keyOf(queue, partition) },
         changeTimeout,
       );
@@ -77,7 +78,7 @@ export class QueueProgress {
         const stats = await calls
           .toLeader(
             id,
-            shareLeaderMethods.describe,
+            brokerMethods.describeShare,
             { share },
             hasLeader ? readTimeout : { timeoutMs: 0 },
           )
@@ -95,7 +96,7 @@ export class QueueProgress {
   async reset(queue: string, partition: TopicIdPartition, start: Offset): Promise<void> {
     await this.#options.calls.toLeader(
       partition,
-      shareLeaderMethods.reset,
+      brokerMethods.resetShare,
       { share: this.#keyOf(queue, partition), offset: start },
       changeTimeout,
     );
@@ -105,7 +106,7 @@ export class QueueProgress {
   async delete(queue: string, topicId: TopicId): Promise<void> {
     const shares = (await this.#list(queue)).filter(({ id }) => id.topicId === topicId);
     await forEachConcurrent(shares, concurrency, async ({ id, share }) => {
-      await this.#options.calls.toLeader(id, shareLeaderMethods.reset, { share }, changeTimeout);
+      await this.#options.calls.toLeader(id, brokerMethods.resetShare, { share }, changeTimeout);
     });
   }
 
@@ -116,7 +117,7 @@ export class QueueProgress {
     const { shares } = await calls.toCoordinator(
       queuesTopic,
       queueId,
-      shareStoreMethods.list,
+      brokerMethods.listShares,
       { queueId },
       readTimeout,
     );

@@ -23,11 +23,10 @@ import type { Leadership, Partition } from '../replication/partition.ts';
 import { type Instant, SharePartition } from './core/share-partition.ts';
 import type { ShareId, SharePosition } from './core/share-store.ts';
 import { DeadLetterWriter } from './dead-letters.ts';
-import { queueCallTimeoutMs } from './methods.ts';
 import type { QueueCoordinator } from './queue-coordinator.ts';
 import type { LedPartition, LogAccess, QueueLogs } from './queue-logs.ts';
 import { type ChunkCache, RecordSource } from './record-source.ts';
-import { ShareSession } from './share-session.ts';
+import { queueCallTimeoutMs, ShareSession } from './share-session.ts';
 
 export interface ShareLeaderOptions {
   readonly clock: Clock;

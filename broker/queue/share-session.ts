@@ -5,14 +5,16 @@ import type {
   WriteShareRequest,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
+import { brokerMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
-import { type BrokerMethod } from '../cluster/broker-calls.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
-import { queueCallTimeoutMs, shareStoreMethods } from './methods.ts';
+
+/** The timeout of calls between brokers about a queue. Long enough for a failover. */
+export const queueCallTimeoutMs = 5_000;
 
 /** Make one call at a time. Each fails with QUEUE_STATE_FENCED once another session has begun. */
 export class ShareSession {
@@ -31,7 +33,7 @@ export class ShareSession {
 
   /** Fences earlier sessions, and returns the stored position. The request's own is for a queue that has none. */
   async open(request: Omit<OpenShareRequest, 'share'>): Promise<SharePosition> {
-    const { session, position } = await this.#call(shareStoreMethods.open, {
+    const { session, position } = await this.#call(brokerMethods.openShare, {
       ...this.#identity,
       ...request,
     });
@@ -43,7 +45,10 @@ export class ShareSession {
   /** Yields the stored blocks in ascending order. */
   async *blocks(): AsyncGenerator<StoredBlock> {
     for (let fromBlock = 0; ; ) {
-      const { blocks } = await this.#call(shareStoreMethods.read, { ...this.#identity, fromBlock });
+      const { blocks } = await this.#call(brokerMethods.readShare, {
+        ...this.#identity,
+        fromBlock,
+      });
       if (blocks.length === 0) return;
       for (const { block, value } of blocks) {
         yield { block, ...ShareBlockValue.decode(value) };
@@ -74,13 +79,13 @@ export class ShareSession {
 
   /** Ends the session, and starts again at `position`. Without one, deletes the state. */
   async replace(position: SharePosition | undefined): Promise<void> {
-    await this.#call(shareStoreMethods.replace, { ...this.#identity, position });
+    await this.#call(brokerMethods.replaceShare, { ...this.#identity, position });
   }
 
   async #writePage(request: WriteShareRequest): Promise<void> {
     for (;;) {
       try {
-        await this.#call(shareStoreMethods.write, request);
+        await this.#call(brokerMethods.writeShare, request);
         return;
       } catch (caught) {
         if (this.#signal.aborted || !HighwaterError.from(caught).retriable) throw caught;
@@ -89,7 +94,7 @@ export class ShareSession {
   }
 
   #call<Request, Response>(
-    method: BrokerMethod<Request, Response>,
+    method: PeerMethod<Request, Response>,
     request: NoInfer<Request>,
   ): Promise<Response> {
     const signal = this.#signal;

@@ -11,7 +11,7 @@ import type {
   PartitionElectionReport,
   PartitionProposal,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { controlMethods } from '../../proto/link/control-methods.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
   type BrokerEpoch,

@@ -1,18 +1,10 @@
 /** Control streams to and from this controller. */
 import { ActiveNotice } from '../../proto/generated/highwater/peer/v1/control.ts';
-import {
-  type ControlMethod,
-  callControl,
-  controlNotices,
-} from '../../proto/link/control-methods.ts';
-import {
-  type LinkRequests,
-  type LinkRequestsOptions,
-  type LinkService,
-  openRequests,
-} from '../../proto/link/requests.ts';
+import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
+import { controlNotices, type PeerMethod } from '../../proto/link/methods.ts';
+import type { LinkRequests, LinkService } from '../../proto/link/requests.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
+import type { PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
 import { whenActive } from '../raft/leadership.ts';
 import type { Quorum } from '../raft/quorum.ts';
 
@@ -58,16 +50,12 @@ export class ConnectedNodes {
 }
 
 /** Makes one call to another controller, on a stream that is closed afterwards. */
-export async function callController<Request, Response>(
-  { endpoint, clock, logger }: LinkRequestsOptions & { readonly endpoint: LinkEndpoint },
+export function callController<Request, Response>(
+  options: PeerClientOptions,
   { to, timeoutMs }: { readonly to: PeerAddress; readonly timeoutMs: number },
-  method: ControlMethod<Request, Response>,
+  method: PeerMethod<Request, Response>,
   message: Request,
 ): Promise<Response> {
-  const requests = openRequests(endpoint, { to, kind: 'control' }, {}, { clock, logger });
-  try {
-    return await callControl(requests, method, message, timeoutMs);
-  } finally {
-    requests.close();
-  }
+  const peers = new PeerClient(options);
+  return peers.call(to, method, message, timeoutMs).finally(() => peers.disconnect());
 }

@@ -16,11 +16,8 @@ import {
   type RegisterBrokerRequest,
   type ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
-import {
-  type ControlMethod,
-  controlHandler,
-  controlMethods,
-} from '../../proto/link/control-methods.ts';
+import { serveMethod } from '../../proto/link/calls.ts';
+import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import type { LinkService } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
@@ -72,7 +69,7 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.electionReports, (request) =>
         acceptElectionReports(options, request),
       ),
-      controlHandler(controlMethods.discover, () =>
+      serveMethod(controlMethods.discover, () =>
         Promise.resolve({ ...options.identity, maxFeatureLevel: featureLevels.maxFeatureLevel }),
       ),
       brokerMethod(controlMethods.allocateProducerIds, (request) =>
@@ -84,16 +81,16 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.reportDroppedRecords, (request) =>
         recordDroppedRecords(options, request),
       ),
-      controlHandler(controlMethods.readEvents, (request, { timeoutMs }) =>
+      serveMethod(controlMethods.readEvents, (request, { timeoutMs }) =>
         readEvents(options, request, (count) => throttle.admit(count, timeoutMs)),
       ),
-      controlHandler(controlMethods.readCommitted, ({ withVoters }) =>
+      serveMethod(controlMethods.readCommitted, ({ withVoters }) =>
         readCommitted(options, withVoters),
       ),
-      controlHandler(controlMethods.readCallers, () =>
+      serveMethod(controlMethods.readCallers, () =>
         Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
       ),
-      controlHandler(controlMethods.forward, (request) => adminRequests.handle(request)),
+      serveMethod(controlMethods.forward, (request) => adminRequests.handle(request)),
     ]),
   };
 }
@@ -103,10 +100,10 @@ export function createControlService(options: ControlServiceOptions): LinkServic
  * node ID is checked against the peer link's identity.
  */
 function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
-  method: ControlMethod<Request, Response>,
+  method: PeerMethod<Request, Response>,
   handle: (request: Request) => Promise<Response>,
 ) {
-  return controlHandler(method, (request, { peer }) => {
+  return serveMethod(method, (request, { peer }) => {
     if (request.nodeId === peer.nodeId) return handle(request);
     const message = `node ${peer.nodeId} cannot send a request on behalf of broker ${request.nodeId}`;
     throw new HighwaterError('INVALID_REQUEST', message);

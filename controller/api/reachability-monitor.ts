@@ -2,7 +2,8 @@
  * Transfers quorum leadership to a standby when needed brokers can reach that standby but not the
  * active controller (rule B4.19). The decision is made in `state/core/reachability.ts`.
  */
-import { controlMethods } from '../../proto/link/control-methods.ts';
+
+import { controlMethods } from '../../proto/link/methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';

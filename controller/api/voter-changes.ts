@@ -13,7 +13,7 @@ import {
   type ChangeVoterRequest,
   type TransferControllerRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { controlMethods } from '../../proto/link/control-methods.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { Voter as MetadataVoter } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';

@@ -3,12 +3,12 @@
  * leading up to a failover can be read afterwards. Only the very last events can be lost.
  */
 import type { RecordedEvent } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { callControl, controlMethods } from '../../proto/link/control-methods.ts';
-import { type LinkRequests, openRequests } from '../../proto/link/requests.ts';
+import { PeerClient } from '../../proto/link/calls.ts';
+import { controlMethods } from '../../proto/link/methods.ts';
 import type { EventKind } from '../../proto/model/events.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
-import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { JournalEvent } from './core/journal.ts';
@@ -35,13 +35,15 @@ const maxPageEvents = 500;
 
 export class JournalFollower {
   readonly #options: JournalFollowerOptions;
-  #connection: { readonly nodeId: NodeId; readonly requests: LinkRequests } | undefined;
+  readonly #peers: PeerClient;
+  #leader: PeerAddress | undefined;
   #timer: Timer | undefined;
   #hasResponse = false;
   #isClosed = false;
 
   constructor(options: JournalFollowerOptions) {
     this.#options = options;
+    this.#peers = new PeerClient(options);
   }
 
   start(): void {
@@ -54,7 +56,7 @@ export class JournalFollower {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.#connection?.requests.close();
+    this.#peers.disconnect();
   }
 
   async #poll(): Promise<void> {
@@ -66,13 +68,13 @@ export class JournalFollower {
   /** Fetches and stores one page. Returns true if the next poll should follow immediately. */
   async #fetchPage(): Promise<boolean> {
     const { journal } = this.#options;
-    const requests = this.#connectToLeader();
-    if (requests === undefined) return false;
+    const leader = this.#followLeader();
+    if (leader === undefined) return false;
     const last = journal.lastSequence;
     // Fetch the last known event again, to detect whether the two journals have diverged.
     const from = { fromSequence: last, knownSequence: last };
     const request = { ...from, kind: '', subject: '', limit: maxPageEvents };
-    const page = await callControl(requests, controlMethods.readEvents, request, readTimeoutMs);
+    const page = await this.#peers.call(leader, controlMethods.readEvents, request, readTimeoutMs);
     this.#hasResponse = true;
     // This controller may have become the leader, and started recording, during the call.
     if (this.#options.quorum.status.role === 'leader') return false;
@@ -80,27 +82,17 @@ export class JournalFollower {
     return page.events.length > 0;
   }
 
-  /** Returns a stream to the leader, or undefined if it is unknown or is this controller. */
-  #connectToLeader(): LinkRequests | undefined {
-    const { quorum, nodeId, endpoint, clock, logger } = this.#options;
+  /** Returns the leader, unless it is unknown or is this controller. Disconnects from a former one. */
+  #followLeader(): PeerAddress | undefined {
+    const { quorum, nodeId } = this.#options;
     const { leader, voters } = quorum.status;
-    const to = voters.find((voter) => voter.nodeId === leader);
-    if (this.#connection?.nodeId === leader) return this.#connection?.requests;
-    this.#connection?.requests.close();
-    this.#connection = undefined;
-    if (to === undefined || to.nodeId === nodeId) return undefined;
-    const requests = openRequests(
-      endpoint,
-      { to: { nodeId: to.nodeId, host: to.host, port: to.port }, kind: 'control' },
-      {
-        onClose: () => {
-          if (this.#connection?.requests === requests) this.#connection = undefined;
-        },
-      },
-      { clock, logger },
-    );
-    this.#connection = { nodeId: to.nodeId, requests };
-    return requests;
+    if (this.#leader?.nodeId !== leader) {
+      this.#peers.disconnect();
+      this.#leader = undefined;
+    }
+    // A leader that is no longer among the voters is followed at its last address.
+    this.#leader = voters.find((voter) => voter.nodeId === leader) ?? this.#leader;
+    return leader === nodeId ? undefined : this.#leader;
   }
 }
 

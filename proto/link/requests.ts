@@ -62,12 +62,20 @@ export interface LinkService {
   onClose?(reason: LinkCloseReason): void;
 }
 
+/** A method's number on the wire, and its name in error messages. */
+interface MethodId {
+  readonly number: number;
+  readonly name: string;
+}
+
 export interface LinkRequests {
+  /** The other end in error messages, such as `broker 2`. */
+  readonly peerName: string;
   /**
    * Calls without a response. Includes timed-out calls, which still count against the peer's limit.
    */
   readonly inFlightCount: number;
-  call(method: number, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage>;
+  call(method: MethodId, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage>;
   /** Queues a notice. Returns false to ask the caller to pause large sends. */
   notify(method: number, message: OutgoingLinkMessage): boolean;
   /** Closes the stream and fails pending calls with CONNECTION_LOST. */
@@ -79,6 +87,12 @@ export interface LinkRequestsOptions {
   readonly logger: Logger;
 }
 
+/** The role that serves a kind of stream, where only one does. */
+const servingRoles: Partial<Record<LinkStreamKind, string>> = {
+  control: 'controller',
+  forward: 'broker',
+};
+
 /** Opens a stream for requests to a peer. */
 export function openRequests(
   endpoint: LinkEndpoint,
@@ -86,7 +100,8 @@ export function openRequests(
   service: LinkService,
   options: LinkRequestsOptions,
 ): LinkRequests {
-  const requests = new Requests(options);
+  const role = servingRoles[target.kind] ?? 'node';
+  const requests = new Requests(`${role} ${target.to.nodeId}`, options);
   requests.attach(endpoint.open(target.to, target.kind, requests), undefined, () => service);
   return requests;
 }
@@ -99,13 +114,14 @@ export function acceptRequests(
   options: LinkRequestsOptions,
 ): void {
   endpoint.accept(kind, (stream, peer) => {
-    const requests = new Requests(options);
+    const requests = new Requests(`node ${peer.nodeId}`, options);
     requests.attach(stream, peer, () => serve(requests, peer));
     return requests;
   });
 }
 
 interface PendingCall {
+  readonly method: MethodId;
   readonly timer: Timer;
   resolve(response: LinkMessage): void;
   reject(error: HighwaterError): void;
@@ -114,6 +130,7 @@ interface PendingCall {
 const maxUint32 = 0xffffffff;
 
 class Requests implements LinkRequests, LinkStreamHandlers {
+  readonly peerName: string;
   readonly #options: LinkRequestsOptions;
   readonly #pending = new Map<number, PendingCall>();
   #lastCallId = 0;
@@ -129,7 +146,8 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   /** Set once the link is up. */
   #peer: PeerIdentity | undefined;
 
-  constructor(options: LinkRequestsOptions) {
+  constructor(peerName: string, options: LinkRequestsOptions) {
+    this.peerName = peerName;
     this.#options = options;
   }
 
@@ -148,14 +166,14 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#service = createService();
   }
 
-  call(method: number, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage> {
+  call(method: MethodId, message: OutgoingLinkMessage, timeoutMs: number): Promise<LinkMessage> {
     if (this.#closeReason !== undefined)
-      return Promise.reject(connectionLost(this.#closeReason, false));
+      return Promise.reject(this.#connectionLost(method, this.#closeReason, false));
     const sendError = checkSendable(message, this.#isBlocked, 'not-written');
     if (sendError !== undefined) return Promise.reject(sendError);
     if (this.#pending.size >= limits.maxLinkRequests) {
-      const error = new HighwaterError('OVERLOADED', 'too many pending requests to this peer');
-      return Promise.reject(error);
+      const text = `cannot send ${method.name}: ${limits.maxLinkRequests} calls to ${this.peerName} are pending; retry later`;
+      return Promise.reject(new HighwaterError('OVERLOADED', text));
     }
     this.#lastCallId = this.#lastCallId === maxUint32 ? 1 : this.#lastCallId + 1;
     const callId = this.#lastCallId;
@@ -163,16 +181,14 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(ms, () => {
         this.#pending.delete(callId);
-        reject(
-          new HighwaterError(
-            'DEADLINE_EXCEEDED',
-            `the peer did not respond within ${Math.round(ms)} ms`,
-          ),
-        );
+        reject(noResponse(this.peerName, method.name, ms));
       });
-      this.#pending.set(callId, { timer, resolve, reject });
+      this.#pending.set(callId, { method, timer, resolve, reject });
       this.#inFlightCount += 1;
-      this.#send({ kind: envelopeKind.call, method, callId, timeoutMs: ms }, message);
+      this.#send(
+        { kind: envelopeKind.call, method: method.number, callId, timeoutMs: ms },
+        message,
+      );
     });
   }
 
@@ -200,7 +216,13 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#pending.clear();
     for (const call of pending) {
       call.timer.cancel();
-      call.reject(connectionLost(reason, this.#peer !== undefined || this.#isClosedLocally));
+      call.reject(
+        this.#connectionLost(
+          call.method,
+          reason,
+          this.#peer !== undefined || this.#isClosedLocally,
+        ),
+      );
     }
     this.#service.onClose?.(reason);
   }
@@ -302,10 +324,20 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     invariant(this.#peer !== undefined, 'received a frame before the handshake completed');
     return this.#peer;
   }
+
+  #connectionLost(method: MethodId, reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
+    const message = `the link to ${this.peerName} closed before it responded to ${method.name} (reason: ${reason})`;
+    const outcome = mayArrive ? 'maybe-written' : 'not-written';
+    return new HighwaterError('CONNECTION_LOST', message, { details: { reason }, outcome });
+  }
 }
 
-function connectionLost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
-  const message = `the peer link stream was closed (reason: ${reason})`;
-  const outcome = mayArrive ? {} : ({ outcome: 'not-written' } as const);
-  return new HighwaterError('CONNECTION_LOST', message, { details: { reason }, ...outcome });
+/** The error for a call that timed out. */
+export function noResponse(
+  peerName: string,
+  methodName: string,
+  timeoutMs: number,
+): HighwaterError {
+  const message = `${peerName} did not respond to ${methodName} within ${Math.round(timeoutMs)} ms`;
+  return new HighwaterError('DEADLINE_EXCEEDED', message);
 }

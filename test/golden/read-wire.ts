@@ -5,7 +5,6 @@ import {
   MetadataSubscribe,
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
 import { FollowerFrame, LeaderFrame } from '../../proto/generated/highwater/peer/v1/replication.ts';
-import { controlMethods, controlNotices } from '../../proto/link/control-methods.ts';
 import {
   FrameDecoder,
   frameType,
@@ -14,6 +13,7 @@ import {
   readOpen,
 } from '../../proto/link/frame.ts';
 import { readHello } from '../../proto/link/hello.ts';
+import { controlMethods, controlNotices } from '../../proto/link/methods.ts';
 import { decodeEnvelope, envelopeKind } from '../../proto/link/request-envelope.ts';
 import type { LinkStreamKind } from '../../proto/runtime/link.ts';
 import { decodeRecords } from '../support/decode-records.ts';

@@ -1,6 +1,6 @@
 /** The lock coordinator: the coordinator runtime on `__locks`, keyed by lock name. */
-import { VerifyTokenResponse } from '../../../proto/generated/highwater/lock/v1/records.ts';
-import { LockGuard } from '../../../proto/generated/highwater/v1/common.ts';
+
+import { brokerMethods } from '../../../proto/link/methods.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
@@ -18,9 +18,6 @@ interface LockCoordinatorOptions
     Pick<LockShardOptions, 'brokerLeaseMs' | 'counters'> {
   readonly calls: BrokerCalls;
 }
-
-/** Asks a lock's coordinator whether a token is current. Fails with LOCK_LOST if it is not. */
-export const verifyTokenMethod = { number: 3, request: LockGuard, response: VerifyTokenResponse };
 
 /**
  * Holders cannot renew while a failover replays the log, so it must stay short: segments are small,
@@ -42,7 +39,7 @@ export function createLockCoordinator(options: LockCoordinatorOptions): LockCoor
     },
     options,
   );
-  calls.handle(verifyTokenMethod, async (guard) => {
+  calls.handle(brokerMethods.verifyLockToken, async (guard) => {
     await runtime.shardFor(guard.name).verify(guard);
     return {};
   });

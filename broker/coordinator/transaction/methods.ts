@@ -1,28 +1,9 @@
-/** The calls between a transaction coordinator and the brokers that lead its participants. */
+/** The timeout and validation of calls between a transaction coordinator and its participants. */
 
-import {
-  InquireTransactionRequest,
-  InquireTransactionResponse,
-  VerifyTransactionRequest,
-  VerifyTransactionResponse,
-  WriteMarkerRequest,
-  WriteMarkerResponse,
-} from '../../../proto/generated/highwater/peer/v1/transaction.ts';
 import type { StoredParticipant } from '../../../proto/generated/highwater/transaction/v1/records.ts';
-import {
-  ListTransactionsRequest,
-  ListTransactionsResponse,
-} from '../../../proto/generated/highwater/v1/transaction.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Participant } from './core/transaction-state.ts';
 import { isParticipant } from './record-codec.ts';
-
-export const transactionMethods = {
-  verify: { number: 10, request: VerifyTransactionRequest, response: VerifyTransactionResponse },
-  writeMarker: { number: 11, request: WriteMarkerRequest, response: WriteMarkerResponse },
-  inquire: { number: 12, request: InquireTransactionRequest, response: InquireTransactionResponse },
-  list: { number: 13, request: ListTransactionsRequest, response: ListTransactionsResponse },
-};
 
 /** Long enough for a failover. Every caller has its own retry beyond this. */
 export const transactionCallTimeoutMs = 5_000;

@@ -4,6 +4,7 @@
  * `ProducerAdmission` makes the decisions.
  */
 import type { WriteMarkerRequest } from '../../../proto/generated/highwater/peer/v1/transaction.ts';
+import { brokerMethods } from '../../../proto/link/methods.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -18,7 +19,7 @@ import {
   type TransactionRef,
 } from './core/transaction-state.ts';
 import type { InquiryResult } from './core/transitions.ts';
-import { participantOf, transactionCallTimeoutMs, transactionMethods } from './methods.ts';
+import { participantOf, transactionCallTimeoutMs } from './methods.ts';
 import type { ParticipantHosts, ParticipantStore, UnresolvedWrites } from './participant-host.ts';
 
 export interface ParticipantGuardOptions {
@@ -47,7 +48,7 @@ export class ParticipantGuard {
 
   constructor(options: ParticipantGuardOptions) {
     this.#options = options;
-    options.calls.handle(transactionMethods.writeMarker, async (request) => {
+    options.calls.handle(brokerMethods.writeMarker, async (request) => {
       await this.#onMarker(request);
       return {};
     });
@@ -75,7 +76,7 @@ export class ParticipantGuard {
       ({ number } = await calls.toCoordinator(
         transactionsTopic,
         claim.transactionalId,
-        transactionMethods.verify,
+        brokerMethods.verifyTransaction,
         request,
         { timeoutMs: transactionCallTimeoutMs },
       ));
@@ -102,7 +103,7 @@ export class ParticipantGuard {
     const request = { coordinatorPartition: partition, participant, producerId, producerEpoch };
     return calls.toLeader(
       { topicId: topic.topicId, partition },
-      transactionMethods.inquire,
+      brokerMethods.inquireTransaction,
       request,
       { timeoutMs: transactionCallTimeoutMs },
     );

@@ -7,6 +7,7 @@ import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
 } from '../../../proto/generated/highwater/v1/transaction.ts';
+import { brokerMethods } from '../../../proto/link/methods.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -24,7 +25,7 @@ import {
 import type { ShardOptions } from '../runtime/coordinator-shard.ts';
 import { isEnding, isUnfinished, type Participant, toListing } from './core/transaction-state.ts';
 import { HangingResolver } from './hanging-resolver.ts';
-import { participantOf, transactionCallTimeoutMs, transactionMethods } from './methods.ts';
+import { participantOf, transactionCallTimeoutMs } from './methods.ts';
 import { ParticipantGuard } from './participant-guard.ts';
 import type { ParticipantHosts } from './participant-host.ts';
 import {
@@ -89,7 +90,7 @@ export class TransactionCoordinator {
     this.#unwatchImage = options.watchImage(() => {
       this.#resolver ??= this.#startResolver();
     });
-    options.calls.handle(transactionMethods.verify, async (request) => {
+    options.calls.handle(brokerMethods.verifyTransaction, async (request) => {
       const id = request.transactionalId;
       return {
         number: await this.runtime
@@ -97,8 +98,8 @@ export class TransactionCoordinator {
           .enlist(id, { ...request, participants: [participantOf(request)] }),
       };
     });
-    options.calls.handle(transactionMethods.list, (request) => this.#listShard(request));
-    options.calls.handle(transactionMethods.inquire, async (request) =>
+    options.calls.handle(brokerMethods.listTransactions, (request) => this.#listShard(request));
+    options.calls.handle(brokerMethods.inquireTransaction, async (request) =>
       this.runtime.shardAt(request.coordinatorPartition).inquire(request, participantOf(request)),
     );
   }
@@ -110,9 +111,14 @@ export class TransactionCoordinator {
     const found = topicNamed(image(), transactionsTopic);
     if (!found?.partitions.has(partition))
       return { transactions: [], hasMore: false, partitionCount: found?.partitions.size ?? 0 };
-    return calls.toLeader({ topicId: found.topicId, partition }, transactionMethods.list, request, {
-      timeoutMs: transactionCallTimeoutMs,
-    });
+    return calls.toLeader(
+      { topicId: found.topicId, partition },
+      brokerMethods.listTransactions,
+      request,
+      {
+        timeoutMs: transactionCallTimeoutMs,
+      },
+    );
   }
 
   stats(): TransactionStats {
@@ -168,7 +174,7 @@ export class TransactionCoordinator {
       coordinatorEpoch,
       coordinatorPartition: coordinatorPartition(transactionalId, ownTopic),
     };
-    await calls.toLeader(target, transactionMethods.writeMarker, request, {
+    await calls.toLeader(target, brokerMethods.writeMarker, request, {
       timeoutMs: transactionCallTimeoutMs,
       signal,
     });

@@ -5,8 +5,9 @@
  */
 
 import type { Failure as WireFailure } from '../../../proto/generated/highwater/v1/common.ts';
-import * as fetchWire from '../../../proto/generated/highwater/v1/fetch.ts';
 import * as produceWire from '../../../proto/generated/highwater/v1/produce.ts';
+import { malformedResponse, PeerClient } from '../../../proto/link/calls.ts';
+import { brokerMethods, type PeerMethod } from '../../../proto/link/methods.ts';
 import {
   HighwaterError,
   isErrorCode,
@@ -19,7 +20,6 @@ import { offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import type { RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { brokerContext, reserveShare } from '../../api/admission.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { FetchRequest } from '../../api/fetch/fetch-api.ts';
@@ -27,26 +27,10 @@ import type { PartitionData } from '../../api/fetch/partition-reader.ts';
 import type { LeaderGateway } from '../../api/plain/plain-records-api.ts';
 import type { ProduceRequest, WriteResult } from '../../api/produce/produce-request.ts';
 import type { RequestContext } from '../../api/request.ts';
-import type { BrokerCalls } from '../../cluster/broker-calls.ts';
-import {
-  type BrokerCaller,
-  type BrokerMethod,
-  BrokerStreams,
-  type BrokerStreamsOptions,
-} from '../../cluster/broker-calls.ts';
+import type { BrokerCaller, BrokerPeers } from '../../cluster/broker-calls.ts';
+import { type BrokerCalls, leaderAddress } from '../../cluster/broker-calls.ts';
 import { fetchHandler } from '../grpc/fetch-service.ts';
 import { produceHandler } from '../grpc/produce-service.ts';
-
-const produceMethod = {
-  number: 1,
-  request: produceWire.ProduceRequest,
-  response: produceWire.ProduceResponse,
-};
-const fetchMethod = {
-  number: 2,
-  request: fetchWire.FetchRequest,
-  response: fetchWire.FetchResponse,
-};
 
 /** Added to the leader's own wait, so that its more specific error normally arrives first. */
 const responseGraceMs = 5_000;
@@ -63,19 +47,19 @@ export function serveForwarded(api: BrokerApi, calls: BrokerCalls, clock: Clock)
       signal: new AbortController().signal,
     });
   const [produce, fetch] = [produceHandler(api.produce), fetchHandler(api.fetch)];
-  calls.handle(produceMethod, (request, caller) => produce(contextOf(caller), request));
-  calls.handle(fetchMethod, (request, caller) => fetch(contextOf(caller), request));
+  calls.handle(brokerMethods.produce, (request, caller) => produce(contextOf(caller), request));
+  calls.handle(brokerMethods.fetch, (request, caller) => fetch(contextOf(caller), request));
 }
 
 /** Forwards requests on streams of its own, so that clients cannot crowd out the brokers' calls. */
 export class LeaderClient implements LeaderGateway {
-  readonly #clock: Clock;
-  readonly #streams: BrokerStreams;
+  readonly #options: BrokerPeers;
+  readonly #peers: PeerClient;
   readonly #inFlight = new MemoryBudget(limits.maxLeaderForwardBytes);
 
-  constructor(options: BrokerStreamsOptions) {
-    this.#clock = options.clock;
-    this.#streams = new BrokerStreams(options);
+  constructor(options: BrokerPeers) {
+    this.#options = options;
+    this.#peers = new PeerClient(options);
   }
 
   produce(
@@ -89,7 +73,7 @@ export class LeaderClient implements LeaderGateway {
       records: 'records' in data ? data.records : [],
     }));
     const { requestId, acks, timeoutMs } = request;
-    return this.#call({ leader, context, waitMs: timeoutMs }, produceMethod, {
+    return this.#call({ leader, context, waitMs: timeoutMs }, brokerMethods.produce, {
       requestId,
       acks,
       timeoutMs,
@@ -105,7 +89,7 @@ export class LeaderClient implements LeaderGateway {
   ): Promise<PartitionData[]> {
     const response = await this.#call(
       { leader, context, waitMs: request.maxWaitMs },
-      fetchMethod,
+      brokerMethods.fetch,
       request,
     );
     const bytes = Buffer.concat(response.batches);
@@ -126,10 +110,10 @@ export class LeaderClient implements LeaderGateway {
   /** Not an async function, whose suspended frame would retain the decoded request. */
   #call<Request extends PerPartition, Response extends PerPartition>(
     { leader, context, waitMs }: { leader: NodeId; context: RequestContext; waitMs: number },
-    method: BrokerMethod<Request, Response>,
+    method: PeerMethod<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    const clock = this.#clock;
+    const { clock } = this.#options;
     const parts = method.request.encode(request);
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     if (bytes > limits.maxForwardedRequestBytes)
@@ -142,40 +126,25 @@ export class LeaderClient implements LeaderGateway {
       waitMs + responseGraceMs,
       responseDeadline(context, clock) - clock.now(),
     );
+    const to = leaderAddress(this.#options, leader);
     const account = reserveShare(
       this.#inFlight,
       context,
       bytes + count * pendingPartitionBytes,
       'being forwarded',
     );
-    return this.#streams
-      .call(leader, method.number, parts, timeoutMs)
-      .then((reply) => decodeReply(method.response, reply, count))
+    return this.#peers
+      .callEncoded(to, method, parts, timeoutMs)
+      .then((response) => {
+        if (response.partitions.length === count) return response;
+        throw malformedResponse(`broker ${leader}`, method.name);
+      })
       .finally(() => account.close());
   }
 }
 
 interface PerPartition {
   readonly partitions: readonly unknown[];
-}
-
-/** The leader has handled the request, so an unusable reply must not be reported as `not-written`. */
-function decodeReply<Response extends PerPartition>(
-  codec: RpcCodec<Response>,
-  reply: Buffer,
-  count: number,
-): Response {
-  let cause: unknown;
-  try {
-    const response = codec.decode(reply);
-    if (response.partitions.length === count) return response;
-  } catch (caught) {
-    cause = caught;
-  }
-  throw new HighwaterError('INTERNAL', 'the response is malformed', {
-    cause,
-    outcome: 'maybe-written',
-  });
 }
 
 function decodeWriteResult({

@@ -9,7 +9,7 @@ import type {
   PartitionProposal,
   PartitionProposalResult as WireResult,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';

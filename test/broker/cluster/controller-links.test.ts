@@ -3,7 +3,8 @@ import {
   HeartbeatRequest,
   HeartbeatResponse,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
+import { serveMethod } from '../../../proto/link/calls.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -15,8 +16,8 @@ const empty = Buffer.alloc(0);
 
 /** A controller that responds to heartbeats but never to client requests. */
 const calls = new Map([
-  controlHandler(controlMethods.heartbeat, async () => HeartbeatResponse.decode(empty)),
-  controlHandler(controlMethods.readCommitted, () => new Promise(() => undefined)),
+  serveMethod(controlMethods.heartbeat, async () => HeartbeatResponse.decode(empty)),
+  serveMethod(controlMethods.readCommitted, () => new Promise(() => undefined)),
 ]);
 
 describe('ControllerLinks', () => {

@@ -3,7 +3,8 @@ import {
   HeartbeatResponse,
   RegisterBrokerResponse,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
+import { serveMethod } from '../../../proto/link/calls.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
@@ -19,11 +20,11 @@ const empty = Buffer.alloc(0);
 
 /** An active controller that accepts every registration and renews every lease. */
 const calls = new Map([
-  controlHandler(controlMethods.register, async () => ({
+  serveMethod(controlMethods.register, async () => ({
     ...RegisterBrokerResponse.decode(empty),
     brokerEpoch: brokerEpoch(1),
   })),
-  controlHandler(controlMethods.heartbeat, async () => ({
+  serveMethod(controlMethods.heartbeat, async () => ({
     ...HeartbeatResponse.decode(empty),
     isActive: true,
     renewsLease: true,
@@ -39,7 +40,7 @@ describe('MembershipDriver', () => {
     const { clock } = world.time;
     let code: ErrorCode = 'NOT_CONTROLLER';
     let attempts = 0;
-    const reject = controlHandler(controlMethods.register, async () => {
+    const reject = serveMethod(controlMethods.register, async () => {
       attempts++;
       throw new HighwaterError(code, `because of ${code}`);
     });

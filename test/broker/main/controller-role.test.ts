@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
-import { controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import { openRequests } from '../../../proto/link/requests.ts';
 import { parseHostPort } from '../../../proto/model/host-port.ts';
 import { clusterId, nodeId } from '../../../proto/model/ids.ts';
@@ -63,14 +63,14 @@ describe('controller peer identity check', () => {
     );
     // Field 1 of each of these requests is the node id.
     const header = Buffer.of(0x08, 1);
-    for (const { number } of [
+    for (const method of [
       register,
       heartbeat,
       alterPartitions,
       electionReports,
       allocateProducerIds,
     ])
-      await expect(link.call(number, { header }, 10_000), `method ${number}`).rejects.toThrow(
+      await expect(link.call(method, { header }, 10_000), method.name).rejects.toThrow(
         'node 2 cannot send a request on behalf of broker 1',
       );
   });

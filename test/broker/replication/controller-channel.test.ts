@@ -8,7 +8,8 @@ import type {
   PartitionProposal,
   PartitionProposalResult,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
+import { serveMethod } from '../../../proto/link/calls.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
@@ -34,7 +35,7 @@ describe('retries of replica requests to the controller', () => {
     const [local, controller] = [await world.node(1), await world.node(9)];
     const link = { clock: world.time.clock, logger: silentLogger };
     const received: PartitionProposal[] = [];
-    const alter = controlHandler(controlMethods.alterPartitions, ({ partitions }) => {
+    const alter = serveMethod(controlMethods.alterPartitions, ({ partitions }) => {
       const reply = replies[received.length];
       received.push(...partitions);
       if (reply === 'throws')
@@ -156,7 +157,7 @@ describe('ControllerChannel with a late response', () => {
     const [local, controller] = [await net.node(1), await net.node(2)];
     const link = { clock: net.time.clock, logger: silentLogger };
     const pending: ((code: string) => void)[] = [];
-    const alter = controlHandler(controlMethods.alterPartitions, async ({ partitions }) => {
+    const alter = serveMethod(controlMethods.alterPartitions, async ({ partitions }) => {
       const code = await new Promise<string>((resolve) => pending.push(resolve));
       const sets = { isr: [], semiSyncMembers: [], semiSyncReplicas: 0 };
       return {
@@ -264,7 +265,7 @@ describe('ControllerChannel batching', () => {
     const [local, controller] = [await world.node(1), await world.node(2)];
     const link = { clock: world.time.clock, logger: silentLogger };
     let received = 0;
-    const alter = controlHandler(controlMethods.alterPartitions, async ({ partitions }) => {
+    const alter = serveMethod(controlMethods.alterPartitions, async ({ partitions }) => {
       received += partitions.length;
       await new Promise<void>((commit) => link.clock.after(1_000, commit));
       return {
@@ -317,7 +318,7 @@ describe('ControllerChannel election reports', () => {
       unblock = resolve;
     });
     const handler = (count: () => void, done: Promise<void>) =>
-      controlHandler(controlMethods.electionReports, async ({ reports }) => {
+      serveMethod(controlMethods.electionReports, async ({ reports }) => {
         count();
         for (const { storedEnd } of reports) ends.add(storedEnd);
         await done;

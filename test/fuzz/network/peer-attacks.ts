@@ -1,7 +1,7 @@
 /** Attacks on the peer port: invalid handshakes, frames and controller requests. */
-import { controlMethods } from '../../../proto/link/control-methods.ts';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/frame.ts';
 import { encodeHello } from '../../../proto/link/hello.ts';
+import { controlMethods } from '../../../proto/link/methods.ts';
 import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelope.ts';
 import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';

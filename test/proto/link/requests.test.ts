@@ -16,6 +16,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 
+const method = (number: number) => ({ number, name: `Method${number}` });
 const text = (value: string) => ({ header: Buffer.from(value) });
 
 describe('inter-node RPC', () => {
@@ -67,7 +68,11 @@ describe('inter-node RPC', () => {
         ],
       ]),
     });
-    const call = requests.call(7, { ...text('hello'), payload: [Buffer.from('ab')] }, 1_000);
+    const call = requests.call(
+      method(7),
+      { ...text('hello'), payload: [Buffer.from('ab')] },
+      1_000,
+    );
     const reply = await world.time.complete(call, 1_000);
     expect(reply.header.toString()).toBe('hello from 1');
     expect(reply.payload.toString()).toBe('abab');
@@ -77,7 +82,7 @@ describe('inter-node RPC', () => {
     const requests = await connect({}, { calls: new Map([[1, async () => text('called back')]]) });
     requests.notify(1, text('x'));
     await world.until(() => callbacks.length === 1);
-    const call = callbacks[0]?.call(1, text('you'), 1_000);
+    const call = callbacks[0]?.call(method(1), text('you'), 1_000);
     if (call === undefined) throw new Error('nothing was accepted');
     expect((await world.time.complete(call, 1_000)).header.toString()).toBe('called back');
   });
@@ -96,7 +101,7 @@ describe('inter-node RPC', () => {
         ],
       ]),
     });
-    const error = await failure(requests.call(1, text(''), 1_000));
+    const error = await failure(requests.call(method(1), text(''), 1_000));
     expect(error).toMatchObject({
       code: 'NOT_CONTROLLER',
       message: 'ask another',
@@ -116,7 +121,7 @@ describe('inter-node RPC', () => {
         ],
       ]),
     });
-    const error = await failure(requests.call(1, text(''), 1_000));
+    const error = await failure(requests.call(method(1), text(''), 1_000));
     expect(error.code).toBe('INTERNAL');
     expect(error.message).not.toContain('secret');
   });
@@ -124,7 +129,10 @@ describe('inter-node RPC', () => {
   test('fails only the affected call when a request or response exceeds the frame limit', async () => {
     const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes) };
     const requests = await connect({ calls: new Map([[1, async () => large]]) });
-    const [request, response] = [requests.call(1, large, 1_000), requests.call(1, text(''), 1_000)];
+    const [request, response] = [
+      requests.call(method(1), large, 1_000),
+      requests.call(method(1), text(''), 1_000),
+    ];
     const expected = { code: 'MESSAGE_TOO_LARGE' };
     expect(await failure(request)).toMatchObject({ ...expected, outcome: 'not-written' });
     expect(await failure(response)).toMatchObject({ ...expected, outcome: 'maybe-written' });
@@ -134,7 +142,7 @@ describe('inter-node RPC', () => {
     const details = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
     const reject = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { details }));
     const requests = await connect({ calls: new Map([[1, reject]]) });
-    expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
+    expect((await failure(requests.call(method(1), text(''), 1_000))).code).toBe('INVALID_CONFIG');
   });
 
   test('fails with CONNECTION_LOST when an error response cannot be decoded', async () => {
@@ -148,13 +156,15 @@ describe('inter-node RPC', () => {
     }));
     const options = { clock: world.time.clock, logger: silentLogger };
     const requests = openRequests(a.endpoint, { to: b.address, kind: 'control' }, {}, options);
-    const error = await failure(requests.call(1, text(''), 1_000));
+    const error = await failure(requests.call(method(1), text(''), 1_000));
     expect([error.code, error.outcome]).toEqual(['CONNECTION_LOST', 'maybe-written']);
   });
 
   test('rejects an unknown method with UNSUPPORTED_VERSION', async () => {
     const requests = await connect({});
-    expect((await failure(requests.call(9, text(''), 1_000))).code).toBe('UNSUPPORTED_VERSION');
+    expect((await failure(requests.call(method(9), text(''), 1_000))).code).toBe(
+      'UNSUPPORTED_VERSION',
+    );
   });
 
   test('times out a call and ignores its late response', async () => {
@@ -169,20 +179,20 @@ describe('inter-node RPC', () => {
         [2, async () => text('fine')],
       ]),
     });
-    expect((await failure(requests.call(1, text(''), 200))).code).toBe('DEADLINE_EXCEEDED');
+    expect((await failure(requests.call(method(1), text(''), 200))).code).toBe('DEADLINE_EXCEEDED');
     reply?.();
-    const next = await world.time.complete(requests.call(2, text(''), 1_000), 1_000);
+    const next = await world.time.complete(requests.call(method(2), text(''), 1_000), 1_000);
     expect(next.header.toString()).toBe('fine');
   });
 
   test('fails pending calls as maybe-written when the link is lost', async () => {
     const requests = await connect({ calls: new Map([[1, () => new Promise(() => {})]]) });
-    const call = requests.call(1, text(''), 30_000);
+    const call = requests.call(method(1), text(''), 30_000);
     await world.settle();
     world.network.lose(nodeId(1), nodeId(2));
     const error = await failure(call);
     expect([error.code, error.outcome]).toEqual(['CONNECTION_LOST', 'maybe-written']);
-    const after = await failure(requests.call(1, text(''), 1_000));
+    const after = await failure(requests.call(method(1), text(''), 1_000));
     expect([after.code, after.outcome]).toEqual(['CONNECTION_LOST', 'not-written']);
   });
 
@@ -191,7 +201,7 @@ describe('inter-node RPC', () => {
     const options = { clock: world.time.clock, logger: silentLogger };
     const target = { to: world.unusedAddress(2), kind: 'control' } as const;
     const requests = openRequests(a.endpoint, target, {}, options);
-    const error = await failure(requests.call(1, text(''), 1_000));
+    const error = await failure(requests.call(method(1), text(''), 1_000));
     expect([error.code, error.outcome, error.details['reason']]).toEqual([
       'CONNECTION_LOST',
       'not-written',
@@ -218,7 +228,7 @@ describe('inter-node RPC', () => {
     });
     const calls: Promise<unknown>[] = [];
     for (let index = 0; index < 20; index++) {
-      if (index % 3 === 0) calls.push(requests.call(1, text(`${index}`), 1_000));
+      if (index % 3 === 0) calls.push(requests.call(method(1), text(`${index}`), 1_000));
       else requests.notify(1, text(`${index}`));
     }
     await world.time.complete(Promise.all(calls), 1_000);
@@ -229,9 +239,9 @@ describe('inter-node RPC', () => {
   test('rejects calls above the concurrency limit with OVERLOADED', async () => {
     const requests = await connect({ calls: new Map([[1, () => new Promise(() => {})]]) });
     const calls = Array.from({ length: limits.maxLinkRequests }, () =>
-      requests.call(1, text(''), 5_000).catch((error: unknown) => error),
+      requests.call(method(1), text(''), 5_000).catch((error: unknown) => error),
     );
-    expect((await failure(requests.call(1, text(''), 5_000))).code).toBe('OVERLOADED');
+    expect((await failure(requests.call(method(1), text(''), 5_000))).code).toBe('OVERLOADED');
     await world.time.complete(Promise.all(calls), 10_000);
   });
 
@@ -250,12 +260,12 @@ describe('inter-node RPC', () => {
         ]),
       });
       const count = limits.maxLinkBufferBytes / large.header.length + 1;
-      const calls = Array.from({ length: count }, () => requests.call(1, request, 5_000));
-      const small = requests.call(2, text(''), 5_000);
+      const calls = Array.from({ length: count }, () => requests.call(method(1), request, 5_000));
+      const small = requests.call(method(2), text(''), 5_000);
       const results = await world.time.complete(Promise.allSettled([...calls, small]), 10_000);
       expect(results.at(-2)).toMatchObject({ reason: { code: 'OVERLOADED', outcome } });
       expect([results.at(0)?.status, results.at(-1)?.status]).toEqual(['fulfilled', 'fulfilled']);
-      await world.time.complete(requests.call(1, request, 5_000), 10_000);
+      await world.time.complete(requests.call(method(1), request, 5_000), 10_000);
     },
   );
 
@@ -265,7 +275,7 @@ describe('inter-node RPC', () => {
       calls: new Map([[1, async () => ({ header: Buffer.of(1), payload: bulk })]]),
     });
     for (let count = 0; count < 20; count++) {
-      const call = requests.call(1, { header: Buffer.of(1), payload: bulk }, 1_000);
+      const call = requests.call(method(1), { header: Buffer.of(1), payload: bulk }, 1_000);
       expect((await world.time.complete(call, 2_000)).payload.length).toBe(bulk[0]?.length);
     }
   });
@@ -303,38 +313,40 @@ describe('inter-node RPC', () => {
       const { open, releases } = await slowPeer();
       const requests = open();
       const bulk = { header, payload: [header] };
-      const first = requests.call(1, { header, payload: fullWindow }, 1_000);
+      const first = requests.call(method(1), { header, payload: fullWindow }, 1_000);
       await world.until(() => releases.length === 1);
       const overloaded = { code: 'OVERLOADED', outcome: 'not-written' };
-      expect(await settle(requests.call(2, bulk, 1_000))).toMatchObject(overloaded);
-      expect(await settle(requests.call(2, { header, payload: [] }, 1_000))).toBe('answered');
+      expect(await settle(requests.call(method(2), bulk, 1_000))).toMatchObject(overloaded);
+      expect(await settle(requests.call(method(2), { header, payload: [] }, 1_000))).toBe(
+        'answered',
+      );
       releases[0]?.();
       expect(await settle(first)).toBe('answered');
-      expect(await settle(requests.call(2, bulk, 1_000))).toBe('answered');
+      expect(await settle(requests.call(method(2), bulk, 1_000))).toBe('answered');
     });
 
     test('counts timed-out calls against the limit until their handlers finish', async () => {
       const { open, releases } = await slowPeer();
       const requests = open();
       const calls = Array.from({ length: limits.maxLinkRequests }, () =>
-        requests.call(1, { header }, 100),
+        requests.call(method(1), { header }, 100),
       );
       await settle(Promise.allSettled(calls));
-      expect(await settle(requests.call(2, { header }, 1_000))).toMatchObject({
+      expect(await settle(requests.call(method(2), { header }, 1_000))).toMatchObject({
         code: 'OVERLOADED',
       });
       releases[0]?.();
       await world.settle();
-      expect(await settle(requests.call(2, { header }, 1_000))).toBe('answered');
+      expect(await settle(requests.call(method(2), { header }, 1_000))).toBe('answered');
     });
 
     test.each(['is being dialled', 'is up'])(
       'delivers a call, and reports maybe-written, if its stream is closed while the link %s',
       async (state) => {
         const { open, releases } = await slowPeer();
-        if (state === 'is up') await settle(open().call(2, { header }, 1_000));
+        if (state === 'is up') await settle(open().call(method(2), { header }, 1_000));
         const requests = open();
-        const call = requests.call(1, { header }, 1_000);
+        const call = requests.call(method(1), { header }, 1_000);
         requests.close();
         const result = await settle(call);
         await world.until(() => releases.length === 1);
