@@ -18,11 +18,12 @@ const isolatedFiles = 'test/**/*.isolated.test.ts';
 function suite(name: string, files: string, options: ProjectConfig = {}) {
   // Timeouts only end a test that hangs, so they leave room for a slow and busy machine.
   const timeouts = {
-    testTimeout: 2 * minute,
-    hookTimeout: 2 * minute,
-    expect: { poll: { timeout: minute, interval: 20 } },
+    testTimeout: minute,
+    hookTimeout: minute,
+    expect: { poll: { timeout: minute / 2, interval: 20 } },
   };
-  return { test: { name, include: [files], ...timeouts, ...options } };
+  const tags = [{ name: 'slow', description: 'Left out of `npm test`.', timeout: 5 * minute }];
+  return { test: { name, tags, include: [files], ...timeouts, ...options } };
 }
 
 export default defineConfig({

@@ -42,7 +42,7 @@ describe('read-your-writes Session', () => {
     expect(session.positionOf(topic, partition)).toBeUndefined();
   });
 
-  it('round-trips a token with the maximum number of partitions', () => {
+  it('round-trips a token with the maximum number of partitions', { tags: 'slow' }, () => {
     const session = new Session();
     const last = partitionNumber(limits.maxReadPartitions - 1);
     for (let number = 0; number <= last; number++)

@@ -11,8 +11,7 @@ import { healthCheck } from '../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { singleNodeConfig, startSingleNode } from '../broker/main/single-node.ts';
 
-const readinessOf = (node: RunningNode) =>
-  expect.poll(() => node.broker?.readiness(), { timeout: 20_000 });
+const readinessOf = (node: RunningNode) => expect.poll(() => node.broker?.readiness());
 
 /** Starts broker 2 and keeps an older copy of its data directory, as from a cloned machine. */
 async function originalAndCopy(sessionMs: number) {
@@ -52,7 +51,9 @@ describe('two processes with the same broker ID', () => {
     expect(original.node.broker?.readiness()).toEqual([]);
   });
 
-  it('the second process replaces a hung first one, which fails when it resumes', async () => {
+  it('the second process replaces a hung first one, which fails when it resumes', {
+    tags: 'slow',
+  }, async () => {
     const { original, startCopy } = await originalAndCopy(500);
     original.faults.pause();
     const copy = await startCopy();
@@ -86,9 +87,7 @@ describe('broker removal', () => {
       isLeaving: true,
       replicasLeft: 0,
     });
-    await expect
-      .poll(readiness, { timeout: 10_000 })
-      .toContain('does not know this broker any more');
+    await expect.poll(readiness).toContain('does not know this broker any more');
     expect(await health()).toEqual({ status: 2 });
     await probe.close();
   });

@@ -9,22 +9,26 @@ import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';
 
 describe('failover', () => {
-  it('fails no send and loses no record when leader processes are killed or restarted', () =>
-    withCluster({}, async ({ cluster, client, place }) => {
-      const writer = new SteadyWriter(client, { topic: place.topic });
-      await writer.waitForAcks(50);
-      for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-        const leader = cluster.node(await waitForLeader(client, place, 3));
-        await leader.kill(signal);
+  it(
+    'fails no send and loses no record when leader processes are killed or restarted',
+    { tags: 'slow' },
+    () =>
+      withCluster({}, async ({ cluster, client, place }) => {
+        const writer = new SteadyWriter(client, { topic: place.topic });
         await writer.waitForAcks(50);
-        leader.start();
-        await leader.ready();
-      }
-      await waitForLeader(client, place, 3);
-      await writer.stop();
-      expect([...writer.failures]).toEqual([]);
-      await expectReplicated(client, place, { history: writer.history, replicas: [1, 2, 3] });
-    }));
+        for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+          const leader = cluster.node(await waitForLeader(client, place, 3));
+          await leader.kill(signal);
+          await writer.waitForAcks(50);
+          leader.start();
+          await leader.ready();
+        }
+        await waitForLeader(client, place, 3);
+        await writer.stop();
+        expect([...writer.failures]).toEqual([]);
+        await expectReplicated(client, place, { history: writer.history, replicas: [1, 2, 3] });
+      }),
+  );
 
   it('keeps acknowledged records when the leader of an in-process cluster is killed', async () => {
     await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
@@ -51,9 +55,7 @@ describe('failover', () => {
     expect(values).toEqual(['before', 'after']);
   });
 
-  it('replicates to an empty follower when the log start offset of the leader is inside a batch', {
-    timeout: 60_000,
-  }, async () => {
+  it('replicates to an empty follower when the log start offset of the leader is inside a batch', async () => {
     const cluster = await startCluster({ nodes: 3 });
     const hw = await connect({ brokers: cluster.brokers });
     try {
@@ -66,9 +68,7 @@ describe('failover', () => {
       await hw.admin.deleteRecords({ topic, partition: 0, before: 12n });
       await cluster.restart(3);
       await expect
-        .poll(async () => (await hw.admin.describeTopic(topic)).partitions[0]?.isr.length, {
-          timeout: 20_000,
-        })
+        .poll(async () => (await hw.admin.describeTopic(topic)).partitions[0]?.isr.length)
         .toBe(3);
       const reader = hw.reader({ topic, from: 'earliest', to: 'latest', readFrom: 3 });
       expect(await valuesOf(reader)).toEqual(['12', '13', '14', '15', '16', '17', '18', '19']);

@@ -129,7 +129,7 @@ const drivePlatformatic: Driver = async (topic, received) => {
         trace: text(headers.get('trace')),
       };
   };
-  void vi.waitFor(consume, { timeout: 60_000 });
+  void vi.waitFor(consume);
   return (batch) =>
     vi.waitFor(() => {
       producer.clearMetadata();
@@ -197,7 +197,7 @@ describe.each([
     expect(await readNatively(topic)).toEqual(rows(0, 40));
     await cluster.restart(leader);
     await cluster.ready();
-  }, 60_000);
+  });
 });
 
 describe('a new test cluster', () => {

@@ -74,7 +74,9 @@ describe('offset commits by non-members', () => {
     expect(await committedTopics()).toEqual(['refunds']);
   });
 
-  it('do not keep oversized commit metadata in memory after truncating it', async () => {
+  it('do not keep oversized commit metadata in memory after truncating it', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });

@@ -23,5 +23,5 @@ describe('tutorial', () => {
     );
     expect(stdout).not.toBe('');
     expect(stdout).toBe(readBlocks('text'));
-  }, 60_000);
+  });
 });

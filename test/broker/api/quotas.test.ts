@@ -19,7 +19,7 @@ beforeAll(async () => {
   node = await startLoginNode();
   await node.root.producer().send({ topic: 'orders', value });
   return () => node.stop();
-}, 60_000);
+});
 
 function batch(): Buffer {
   const builder = new BatchBuilder({ maxBytes: 2 * value.length });
@@ -128,6 +128,6 @@ describe('a connection quota', () => {
     const client = await node.connect({ user: 'single', password });
     expect(await canSignIn()).toBe(false);
     await client.close();
-    await expect.poll(canSignIn, { timeout: 10_000 }).toBe(true);
+    await expect.poll(canSignIn).toBe(true);
   });
 });

@@ -15,7 +15,6 @@ import { FakeMetadata, fakePartitions, serveApi, singlePartition } from './api-f
 import { topicsWithData } from './fetch/fetch-fixture.ts';
 
 const callers = 20;
-const pollOptions = { timeout: 20_000 };
 const deadline = { timeoutMs: 100_000 };
 const ignoreAll = { onMessage() {}, onClose() {} };
 
@@ -67,7 +66,7 @@ async function fetchNode() {
   traffic.recordFetch = () => work.do();
   serveApi(rpc.server, work.clock, { partitions, traffic });
   const write = async (): Promise<void> => {
-    await expect.poll(() => seen.waiting, pollOptions).toBe(callers);
+    await expect.poll(() => seen.waiting).toBe(callers);
     await produce();
     await commit();
   };
@@ -82,7 +81,7 @@ describe('many waiting requests that become ready at once', () => {
     const responses = channels.map((channel) =>
       channel.unary(metadataService.getMetadata, request, deadline),
     );
-    await expect.poll(() => seen.waiting, pollOptions).toBe(callers);
+    await expect.poll(() => seen.waiting).toBe(callers);
     change();
     for (const reply of await Promise.all(responses)) expect(reply.topics).toHaveLength(1);
     expect(work.maxPerTick).toBeLessThanOrEqual(2);
@@ -96,10 +95,10 @@ describe('many waiting requests that become ready at once', () => {
     const responses = channels.map((channel) =>
       channel.unary(metadataService.getMetadata, request, options),
     );
-    await expect.poll(() => seen.waiting, pollOptions).toBe(callers);
+    await expect.poll(() => seen.waiting).toBe(callers);
     abort.abort();
     await Promise.allSettled(responses);
-    await expect.poll(() => seen.waiting, pollOptions).toBe(0);
+    await expect.poll(() => seen.waiting).toBe(0);
   });
 
   it('GetMetadata does not build responses for requests cancelled while queued', async () => {
@@ -109,7 +108,7 @@ describe('many waiting requests that become ready at once', () => {
       channels[0]?.unary(metadataService.getMetadata, request, { ...deadline, ...options });
     const abort = new AbortController();
     const responses = channels.map(() => send({ signal: abort.signal }));
-    await expect.poll(() => seen.waiting, pollOptions).toBe(callers);
+    await expect.poll(() => seen.waiting).toBe(callers);
     change();
     await Promise.race(responses);
     abort.abort();
@@ -123,9 +122,9 @@ describe('many waiting requests that become ready at once', () => {
     const request = { revision: revision(0), topics: [], acceptsChunks: false };
     for (const channel of channels)
       channel.stream(metadataService.watchMetadata, ignoreAll).send(request);
-    await expect.poll(() => work.count, pollOptions).toBe(callers);
+    await expect.poll(() => work.count).toBe(callers);
     change();
-    await expect.poll(() => work.count, pollOptions).toBe(2 * callers);
+    await expect.poll(() => work.count).toBe(2 * callers);
     expect(work.maxPerTick).toBeLessThanOrEqual(2);
   });
 
@@ -146,7 +145,7 @@ describe('many waiting requests that become ready at once', () => {
     for (const channel of channels)
       channel.stream(fetchService.fetchStream, ignoreAll).send({ ...request, level: 'leader' });
     await write();
-    await expect.poll(() => work.count, pollOptions).toBe(callers);
+    await expect.poll(() => work.count).toBe(callers);
     expect(work.maxPerTick).toBeLessThanOrEqual(2);
   });
 });

@@ -116,7 +116,7 @@ beforeAll(async () => {
     (sum) => sum === 5,
     'the offsets are copied',
   );
-}, 60_000);
+});
 afterAll(dispose);
 
 it('storage verify warns of the topics whose records are not backed up', async () => {
@@ -125,7 +125,7 @@ it('storage verify warns of the topics whose records are not backed up', async (
   expect(code).toBe(0);
 });
 
-describe('cluster restore', { timeout: 60_000 }, () => {
+describe('cluster restore', () => {
   it.each([
     ['copy', ''],
     ['take over', '--take-over'],
@@ -163,7 +163,7 @@ describe('cluster restore', { timeout: 60_000 }, () => {
   });
 });
 
-describe('in a cluster that is in use', { timeout: 60_000 }, () => {
+describe('in a cluster that is in use', () => {
   let bucket: string;
   let cluster: Awaited<ReturnType<typeof open>>;
   beforeAll(async () => {
@@ -176,7 +176,7 @@ describe('in a cluster that is in use', { timeout: 60_000 }, () => {
     });
     await cluster.hw.producer().send({ topic: 'prices', key: 'a', value: 'a' });
     await bucketShows(bucket, /prices +0 +0 +1 /);
-  }, 60_000);
+  });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
   it.each([

@@ -76,6 +76,7 @@ describe('signal handling', () => {
   const early = ['SIGHUP', 'SIGUSR1'];
   it.each(early)(
     'a server ignores a %s that arrives while its modules are loading',
+    { tags: 'slow' },
     async (signal) => {
       const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
       const atFirstListener = `process.on('newListener', function send(name) {

@@ -14,7 +14,7 @@ async function stoppedWithRecords() {
   const data = await mkdtemp(join(tmpdir(), 'highwater-dump-'));
   onTestFinished(() => rm(data, { recursive: true }));
   const node = await startSingleNode(data);
-  await expect.poll(() => node.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
+  await expect.poll(() => node.broker?.readiness()).toEqual([]);
   const client = await connect({ brokers: [node.addresses.grpc] });
   const { topicId } = await client.admin.createTopic({ name: 'orders', partitions: 1 });
   const producer = client.producer();

@@ -15,7 +15,7 @@ afterEach(() => rm(data, { recursive: true }));
 
 async function serveAndStop(): Promise<void> {
   const node = await startSingleNode(data);
-  await expect.poll(() => node.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
+  await expect.poll(() => node.broker?.readiness()).toEqual([]);
   await node.stop();
 }
 

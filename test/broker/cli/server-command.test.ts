@@ -87,7 +87,7 @@ describe('highwater server with a failing data disk', () => {
     }
   });
 
-  it('exits with 1 if the disk hangs during shutdown', async () => {
+  it('exits with 1 if the disk hangs during shutdown', { tags: 'slow' }, async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-failing-'));
     const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
       throw new Error(`ended with ${code}`);
@@ -130,6 +130,7 @@ describe('highwater server with a failing data disk', () => {
 describe('highwater server process', () => {
   it.skipIf(!existsSync('/dev/full'))(
     'serves and shuts down cleanly when its log output is on a full disk',
+    { tags: 'slow' },
     async () => {
       const data = await mkdtemp(join(tmpdir(), 'highwater-full-log-'));
       const [grpc, peer, http] = await freePorts(3);
@@ -153,7 +154,7 @@ describe('highwater server process', () => {
           () => false,
         );
       try {
-        await expect.poll(isReady, { timeout: 15_000 }).toBe(true);
+        await expect.poll(isReady).toBe(true);
         node.kill('SIGTERM');
         expect(await ended).toEqual([0, null]);
       } finally {

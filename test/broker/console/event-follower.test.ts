@@ -86,7 +86,7 @@ describe('web console event feed', () => {
 });
 
 describe('web console timeline', () => {
-  it('shows a lost quorum', async () => {
+  it('shows a lost quorum', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await cluster.kill(2);
     const { body } = await fetch(`http://${cluster.httpAddresses[0]}/api/live`);

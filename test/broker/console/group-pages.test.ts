@@ -53,7 +53,7 @@ describe('console group pages', () => {
     expect(JSON.parse(String(next))).toMatchObject({ count: 2 });
   });
 
-  it('returns fewer groups when they have many partitions', async () => {
+  it('returns fewer groups when they have many partitions', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 400 });

@@ -213,7 +213,7 @@ async function clusterOfOne(id: number) {
     await node.kill();
     await rm(data, { recursive: true });
   });
-  await expect.poll(() => readyz(node), { timeout: 10_000 }).toBe('ready\n');
+  await expect.poll(() => readyz(node)).toBe('ready\n');
   const restart = async (settings: Record<string, string>): Promise<RunningNode> => {
     await node.stop();
     node = await startSingleNode(data, { ...own, ...settings });
@@ -233,7 +233,7 @@ describe('a node whose directory belongs to another cluster', () => {
     const reason =
       /^the data directory belongs to a different cluster.*node 2 is in .*node 3 is in /;
     const both = await one.restart({ quorum });
-    await expect.poll(() => both.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
+    await expect.poll(() => both.broker?.readiness()).toEqual([]);
     await expect.poll(() => readyz(both)).toMatch(reason);
     const probe = new GrpcConnector({ clock: nodeClock }).connect(both.addresses.grpc, 'probe');
     const health = await probe.unary(healthCheck, { service: '' }, { timeoutMs: 10_000 });

@@ -15,8 +15,6 @@ async function scrape(addresses: readonly string[], metric: string): Promise<str
     .sort();
 }
 
-const patience = { timeout: 10_000 };
-
 describe('consumer lag metrics', () => {
   it('cover each partition once, including those that the coordinator does not host', async () => {
     await using cluster = await startCluster({ nodes: 2 });
@@ -27,19 +25,19 @@ describe('consumer lag metrics', () => {
       await client.producer().send({ topic: 't', partition, timestamp, value: 'v' });
     await client.groups.reset('a"b', { topic: 't', to: 'earliest' });
     await expect
-      .poll(() => scrape(cluster.httpAddresses, 'highwater_group_lag_records'), patience)
+      .poll(() => scrape(cluster.httpAddresses, 'highwater_group_lag_records'))
       .toEqual([
         '{group="a\\"b",topic="t",partition="0"} 1',
         '{group="a\\"b",topic="t",partition="1"} 2',
       ]);
     const seconds = async () =>
       (await scrape(cluster.httpAddresses, 'highwater_group_lag_seconds')).join();
-    await expect.poll(seconds, patience).toMatch(/\} 1\d{3}\b.*\} 1\d{3}\b/);
+    await expect.poll(seconds).toMatch(/\} 1\d{3}\b.*\} 1\d{3}\b/);
     await client.groups.reset('a"b', { topic: 't', to: 'latest' });
-    await expect.poll(seconds, patience).toMatch(/\} 0,.*\} 0$/);
+    await expect.poll(seconds).toMatch(/\} 0,.*\} 0$/);
   });
 
-  it('keep the largest lags when there are too many series', async () => {
+  it('keep the largest lags when there are too many series', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 't', partitions: 50 });
@@ -50,7 +48,7 @@ describe('consumer lag metrics', () => {
       ),
     );
     const lags = () => scrape(cluster.httpAddresses, 'highwater_group_lag_records');
-    await expect.poll(lags, patience).toHaveLength(2_000);
+    await expect.poll(lags).toHaveLength(2_000);
     expect((await lags()).filter((line) => line.endsWith(' 1'))).toHaveLength(42);
     expect(await scrape(cluster.httpAddresses, 'highwater_groups_incomplete')).not.toEqual([' 0']);
   });

@@ -13,6 +13,6 @@ describe('node metrics', () => {
     };
     expect(await offline()).toBe('highwater_partitions_offline 0');
     await cluster.kill(3);
-    await expect.poll(offline, { timeout: 10_000 }).toBe('highwater_partitions_offline 1');
+    await expect.poll(offline).toBe('highwater_partitions_offline 1');
   });
 });

@@ -21,7 +21,7 @@ import { created, opened } from './support/election-images.ts';
 import { createManager } from './support/manager-fixture.ts';
 
 describe('cleanup of removed replicas', () => {
-  it('retains no memory for removed replicas', () => {
+  it('retains no memory for removed replicas', { tags: 'slow' }, () => {
     const count = 100_000;
     const former = new FormerReplicas(() => undefined);
     const keyOf = (number: number) => ({ topicId: theTopic, partition: partitionNumber(number) });

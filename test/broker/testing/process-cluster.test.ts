@@ -16,7 +16,7 @@ describe('ProcessCluster', () => {
     expect(existsSync(directory)).toBe(false);
   });
 
-  it('does not restart a node after the cluster has been stopped', async () => {
+  it('does not restart a node after the cluster has been stopped', { tags: 'slow' }, async () => {
     const cluster = await ProcessCluster.start({ nodes: 1 });
     const node = cluster.node(1);
     onTestFinished(async () => void (await node.kill('SIGKILL')));

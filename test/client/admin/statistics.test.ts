@@ -40,7 +40,7 @@ describe('topic and broker statistics', () => {
 
     await cluster.kill(2);
     await expect
-      .poll(() => admin.topicStats({ timeoutMs: 200 }), { timeout: 10_000 })
+      .poll(() => admin.topicStats({ timeoutMs: 200 }))
       .toMatchObject([
         {
           records: undefined,

@@ -14,7 +14,7 @@ let node: LoginNode;
 beforeAll(async () => {
   node = await startLoginNode();
   return () => node.stop();
-}, 60_000);
+});
 
 describe('client credentials', () => {
   it('keep a password from another machine without TLS, unless allowed', async () => {

@@ -32,7 +32,7 @@ describe('breaking out of a for-await loop over a consumer', () => {
     expect(await cluster.run(pending)).toEqual({ value: undefined, done: true });
   });
 
-  it('does not leak memory when no records arrive', async () => {
+  it('does not leak memory when no records arrive', { tags: 'slow' }, async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const consumer = (await cluster.connect()).consumer({ group: 'billing', topics: ['orders'] });

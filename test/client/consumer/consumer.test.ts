@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
@@ -200,6 +200,8 @@ describe('Consumer.pause', () => {
     cluster.createTopic('orders');
     const hw = await cluster.connect();
     const context = new AsyncLocalStorage<string>();
+    // Until it is disabled, it slows down every promise of the test files that follow.
+    onTestFinished(() => context.disable());
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const contexts: (string | undefined)[] = [];
     const running = context.run('run', () =>

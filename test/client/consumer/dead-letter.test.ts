@@ -48,7 +48,9 @@ describe('dead-lettering', () => {
     expect(hw.stats().recordsHandled).toBe(0);
   });
 
-  it('shortens or omits the error headers so that a maximum-size record still fits', async () => {
+  it('shortens or omits the error headers so that a maximum-size record still fits', {
+    tags: 'slow',
+  }, async () => {
     const hw = await setUp();
     const producer = hw.producer();
     const lengths: number[] = [];

@@ -153,7 +153,9 @@ describe('commits after a topic is recreated', () => {
 });
 
 describe('OffsetCommitter', () => {
-  it('combines the final commits of 40,000 partitions into one request', async () => {
+  it('combines the final commits of 40,000 partitions into one request', {
+    tags: 'slow',
+  }, async () => {
     let requests = 0;
     const coordinator = {
       commit: async ({ offsets }: CommitOffsetsRequest) => {

@@ -60,7 +60,9 @@ describe('MetadataPublisher', () => {
     await world.close();
   });
 
-  it('delivers a snapshot larger than the link buffer, then the changes committed meanwhile', async () => {
+  it('delivers a snapshot larger than the link buffer, then the changes committed meanwhile', {
+    tags: 'slow',
+  }, async () => {
     const { stateMachine, log } = loneController();
     // A few huge topics stand in for 100,000 with long names and full configs.
     const weight = 2 * 1024 * 1024;

@@ -202,7 +202,9 @@ describe('Raft log store', () => {
 });
 
 describe('QuorumStore with random writes and corruption', () => {
-  test('keeps every acknowledged entry or reports damage, over 300 seeds', async () => {
+  test('keeps every acknowledged entry or reports damage, over 300 seeds', {
+    tags: 'slow',
+  }, async () => {
     for (let seed = 1; seed <= 300; seed++) {
       await runRandomizedStore(seed).catch((caught: unknown) => {
         throw new Error(`seed ${seed} failed`, { cause: caught });

@@ -61,7 +61,7 @@ describe('controller request queue', () => {
     expect(results.map(({ response }) => response)).toEqual(results.map(() => 'done'));
   });
 
-  it('commits a change with 200,000 records and events', async () => {
+  it('commits a change with 200,000 records and events', { tags: 'slow' }, async () => {
     const { stateMachine, log } = loneController();
     const stamped = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), storageStamp: 7 };
     const event = { kind: 'broker-fenced', subject: 'broker 1', reason: '', details: {} } as const;

@@ -119,7 +119,7 @@ describe('decoding untrusted input', () => {
     ['a bytes field', PlainRecord, Buffer.of(10, 0)],
     ['a string field', CreateTopicRequest, Buffer.of(18, 0)],
     ['the service name of a health check', healthCheck.request, Buffer.of(10, 0)],
-  ])('rejects %s repeated millions of times', (_what, codec, once) => {
+  ])('rejects %s repeated millions of times', { tags: 'slow' }, (_what, codec, once) => {
     const many = Buffer.alloc(once.length * (limits.maxMessageValues + 1), once);
     expect(() => codec.decode(many.subarray(once.length))).not.toThrow();
     expect(captureError(() => codec.decode(many))).toMatchObject(invalidRequest);

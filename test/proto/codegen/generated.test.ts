@@ -180,7 +180,9 @@ it('every public .proto file declares the go_package that Go code generation req
 const id = topicId('00000000-0000-4000-8000-000000000001');
 
 describe('decoding limits', () => {
-  it('allow a DescribeTopic response for the largest topic on three brokers', () => {
+  it('allow a DescribeTopic response for the largest topic on three brokers', {
+    tags: 'slow',
+  }, () => {
     const replicas = [1, 2, 3].map(nodeId);
     const ends = { logEndOffset: offset(9), storedEnd: offset(9), highWatermark: offset(9) };
     const rows = replicas.map((node) => ({ nodeId: node, ...ends, lagBytes: 0, lagMs: 0 }));

@@ -80,7 +80,7 @@ describe.each(names)('%s codec', (name) => {
     expectBytes(decompress(id, compressed(name, bytes)), bytes);
   });
 
-  it('rejects a decompression bomb without allocating its output', () => {
+  it('rejects a decompression bomb without allocating its output', { tags: 'slow' }, () => {
     const bomb = compressed(name, Buffer.alloc(decompressionLimit(8 * MiB) + 1));
     const before = process.memoryUsage();
     expect(decompress(id, bomb)).toMatchObject({ kind: 'error', code: 'RECORD_TOO_LARGE' });
@@ -184,7 +184,7 @@ describe('snappy frames', () => {
 });
 
 describe('zstd', () => {
-  it('works after repeated and concurrent loading', async () => {
+  it('works after repeated and concurrent loading', { tags: 'slow' }, async () => {
     const bytes = Buffer.alloc(50_000, 'ab');
     for (let round = 0; round < 5; round++)
       for (const codec of await Promise.all([loadZstd(), loadZstd()]))

@@ -21,7 +21,7 @@ beforeAll(async () => {
     await node.root.producer().send({ topic, value: 'first' });
   }
   return () => node.stop();
-}, 60_000);
+});
 
 describe('changing the ACLs of a connected client', () => {
   const denied = { code: 'PERMISSION_DENIED' };

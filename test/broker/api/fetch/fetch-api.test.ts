@@ -172,7 +172,9 @@ describe('fetch size limits', () => {
     },
   );
 
-  it('a stream message stays below 4 MiB with very many failed partitions', async () => {
+  it('a stream message stays below 4 MiB with very many failed partitions', {
+    tags: 'slow',
+  }, async () => {
     const { channel, settle } = await serveFetch([]);
     const sizes: number[] = [];
     let reported = 0;

@@ -177,7 +177,9 @@ describe('memory limit on fetched but unsent data', () => {
     await rpc.close();
   });
 
-  it('completes fetches without waiting for minBytes once the limit is reached', async () => {
+  it('completes fetches without waiting for minBytes once the limit is reached', {
+    tags: 'slow',
+  }, async () => {
     const leader = await coldLeader();
     await leader.produce(1, 2 ** 20 - 100);
     await leader.commit();
@@ -202,7 +204,9 @@ describe('memory limit on fetched but unsent data', () => {
     expect(await countWaiting(4)).toBe(4);
   });
 
-  it('charges small disk reads by their size, so that one response can hold thousands', async () => {
+  it('charges small disk reads by their size, so that one response can hold thousands', {
+    tags: 'slow',
+  }, async () => {
     const { channel, settle } = await serveFetch([await coldLeader()]);
     const partitions = Array.from({ length: 2_000 }, () => ({
       ...{ ...fromStart, topicId: topicIdAt(0), maxBytes: 1 },
@@ -247,7 +251,9 @@ describe('memory limit on fetched but unsent data', () => {
     expect(end).toBe(43);
   });
 
-  it('does not let a waiting fetch keep a whole produce request in memory per small batch', async () => {
+  it('does not let a waiting fetch keep a whole produce request in memory per small batch', {
+    tags: 'slow',
+  }, async () => {
     const leader = await startLeader({}, noPeers, { tailCacheBytes: 4_000 });
     await leader.commit();
     const { channel, settle } = await serveFetch([leader]);

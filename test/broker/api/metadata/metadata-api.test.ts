@@ -93,7 +93,9 @@ describe('WatchMetadata', () => {
     ]);
   });
 
-  it('rejects a stream while the topic filters on its connection are too large in total', async () => {
+  it('rejects a stream while the topic filters on its connection are too large in total', {
+    tags: 'slow',
+  }, async () => {
     const topics = ['x'.repeat(12e6)];
     const all = [];
     for (let at = 0; at < 6; at++) all.push(await subscribe({ topics }));
@@ -103,7 +105,9 @@ describe('WatchMetadata', () => {
     expect((await subscribe({ topics })).updates).toHaveLength(1);
   });
 
-  it('throttles or cancels streams while their connection has too many unread updates', async () => {
+  it('throttles or cancels streams while their connection has too many unread updates', {
+    tags: 'slow',
+  }, async () => {
     const config = new Map<string, string>();
     const partitions = [state([2])];
     const large = Array.from({ length: 5_000 }, (_, at) => {

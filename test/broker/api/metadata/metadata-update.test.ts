@@ -29,7 +29,7 @@ describe('metadata larger than one message', () => {
   const rpc = new MemoryRpcFixture();
   afterEach(() => rpc.close());
 
-  it('reaches the client as one complete update', async () => {
+  it('reaches the client as one complete update', { tags: 'slow' }, async () => {
     const source = new FakeMetadata();
     serveApi(rpc.server, rpc.serverClock, { metadata: source });
     const port = await rpc.server.listen('0.0.0.0', 0);

@@ -71,6 +71,7 @@ const senders = {
 describe('produce requests awaiting acknowledgement', () => {
   it.each(['stream', 'call'] as const)(
     'frees the record buffers of a pending %s',
+    { tags: 'slow' },
     async (method) => {
       const { driver, settle, request, dial } = await stalledNode();
       const many = request(times(5, { records: times(10_000, { headers: [] }) }));
@@ -82,7 +83,7 @@ describe('produce requests awaiting acknowledgement', () => {
     },
   );
 
-  it('frees the request buffer of a pending duplicate', async () => {
+  it('frees the request buffer of a pending duplicate', { tags: 'slow' }, async () => {
     const { driver, settle, sequenced, dial } = await stalledNode();
     const first = sequenced(0);
     const partitions = first.partitions.map((write) => ({ ...write, topic: 'x'.repeat(4e6) }));
@@ -99,7 +100,9 @@ describe('produce requests awaiting acknowledgement', () => {
 
   const singleRecord = { records: [{ headers: [] }] };
 
-  it('does not retain the call or stream of a write whose client has gone', async () => {
+  it('does not retain the call or stream of a write whose client has gone', {
+    tags: 'slow',
+  }, async () => {
     const { driver, awaitRequest, settle, request, dial } = await stalledNode();
     const channel = dial('c');
     const kept = (): number[] => [liveCount(ServerUnary), liveCount(ServerStream)];

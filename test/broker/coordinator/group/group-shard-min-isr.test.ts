@@ -112,7 +112,9 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     expect(connection.assignments.at(-1)).toEqual([1, 4]);
   });
 
-  it('does not copy the assignment for each rejoin behind a stalled write', async () => {
+  it('does not copy the assignment for each rejoin behind a stalled write', {
+    tags: 'slow',
+  }, async () => {
     const image = imageWithTopics({ a: 2_000 });
     const { time, log, shard } = await loadShard([], () => image);
     const connection = new FakeConnection();

@@ -216,7 +216,9 @@ describe('group coordinator for one __groups partition', () => {
     expect(failures).toEqual([]);
   });
 
-  it('splits a large offset commit or group deletion across batches', async () => {
+  it('splits a large offset commit or group deletion across batches', {
+    tags: 'slow',
+  }, async () => {
     const { time, log, shard, failures } = await loadShard();
     const group = 'g'.repeat(255);
     const metadata = 'n'.repeat(4_096);
@@ -240,7 +242,9 @@ describe('group coordinator for one __groups partition', () => {
     expect(await later.shard.readAll((state) => state.group)).toEqual([]);
   });
 
-  it('keeps serving a group whose topics grow beyond the partition limit', async () => {
+  it('keeps serving a group whose topics grow beyond the partition limit', {
+    tags: 'slow',
+  }, async () => {
     let grown = imageWithTopics({ a: 10, b: 10 });
     const { time, log, shard, failures } = await loadShard([], () => grown);
     const [connection, later, other] = [
@@ -323,14 +327,18 @@ describe('limit on partitions per consumer group', () => {
     return { ...fixture, connection };
   }
 
-  it('keeps the log loadable when a member switches topics without releasing any', async () => {
+  it('keeps the log loadable when a member switches topics without releasing any', {
+    tags: 'slow',
+  }, async () => {
     const { log, failures } = await afterSubscribing(['a', 'b', 'c']);
     expect(failures).toEqual([]);
     const next = await loadShard(log.batches, () => image);
     expect(next.shard.isReady).toBe(true);
   });
 
-  it('assigns partitions held back by the limit once others are released', async () => {
+  it('assigns partitions held back by the limit once others are released', {
+    tags: 'slow',
+  }, async () => {
     const { time, log, shard, connection } = await afterSubscribing(['a', 'b']);
     shard.reportOwned('g', { memberId: 'm', generation: 2, partitions: new Set() });
     await time.advance(1);

@@ -121,7 +121,9 @@ describe('gRPC listener with hostile input', () => {
     }
   });
 
-  it('stops reading from a producer that does not read its responses', async () => {
+  it('stops reading from a producer that does not read its responses', {
+    tags: 'slow',
+  }, async () => {
     let isFull = false;
     const handlers = { onMessage() {}, onDrain: () => (isFull = false), onClose() {} };
     const stream = channel.stream(produceService.produceStream, handlers);
@@ -143,7 +145,9 @@ describe('gRPC listener with hostile input', () => {
     stream.cancel();
   });
 
-  it('cancels a fetch stream that keeps adding partitions without reading the failures', async () => {
+  it('cancels a fetch stream that keeps adding partitions without reading the failures', {
+    tags: 'slow',
+  }, async () => {
     const closedWith: unknown[] = [];
     const stream = channel.stream(fetchService.fetchStream, {
       onMessage() {},

@@ -57,13 +57,13 @@ describe('createHttpServer', () => {
     });
   }
 
-  it('disconnects clients that do not read their responses', async () => {
+  it('disconnects clients that do not read their responses', { tags: 'slow' }, async () => {
     const port = await start({ maxConnectionsPerAddress: 3, idleTimeoutMs: 1_000 });
     for (let index = 0; index < 3; index++)
       dial(port).write('GET /large HTTP/1.1\r\nhost: a\r\n\r\n');
-    await expect.poll(() => requestCount, { timeout: 10_000 }).toBe(3);
+    await expect.poll(() => requestCount).toBe(3);
     expect(await isServed(port)).toBe(false);
-    await expect.poll(() => isServed(port), { timeout: 10_000 }).toBe(true);
+    await expect.poll(() => isServed(port)).toBe(true);
   });
 
   it('closes connections above the per-address limit and logs the address once', async () => {

@@ -95,7 +95,9 @@ describe('a Kafka connection', () => {
     expect((await run(latest)).topics[0]?.partitions[0]?.offset).toBe(2);
   });
 
-  it('slows down acks=0 producers that outrun the disk, and drops none of their writes', async () => {
+  it('slows down acks=0 producers that outrun the disk, and drops none of their writes', {
+    tags: 'slow',
+  }, async () => {
     const { run, connect, traffic } = await setUp();
     const request = { ...write('t', 1_000_000), acks: 0 };
     const producers: KafkaTestClient[] = [];
@@ -132,7 +134,7 @@ describe('a Kafka connection', () => {
     expect(await scrape(node, 'kafka_connections')).toBe(0);
   });
 
-  it('is closed quietly after ten idle minutes', async () => {
+  it('is closed quietly after ten idle minutes', { tags: 'slow' }, async () => {
     const { time, run, kafka, traffic } = await setUp();
     await time.advance(limits.maxRpcConnectionIdleMs - 1_000);
     expect(kafka.isClosed).toBe(false);
@@ -227,7 +229,9 @@ describe('a Kafka connection with bad input', () => {
     expect([...traffic.kafkaDisconnects]).toEqual([['OVERLOADED', 1]]);
   });
 
-  it('breaks no handler with well-formed requests that have absurd values', async () => {
+  it('breaks no handler with well-formed requests that have absurd values', {
+    tags: 'slow',
+  }, async () => {
     const { world, run, kafka, connect, traffic, topicId } = await setUp();
     const random = new SeededRandom(Number(process.env['FUZZ_SEED'] ?? 1));
     const pick = absurdValues(random, { topic: 't', topicId });

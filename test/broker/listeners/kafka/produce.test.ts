@@ -44,7 +44,7 @@ describe('Produce', () => {
     });
   });
 
-  it('replicates and serves batches of the largest size', async () => {
+  it('replicates and serves batches of the largest size', { tags: 'slow' }, async () => {
     const { produce, fetch } = await recordsFixture({ 'max.message.bytes': '10485760' });
     for (const bytes of [7e6, 10_485_000])
       expect(await produce(batchOfSize(bytes))).toMatchObject({ errorCode: 0 });

@@ -22,7 +22,7 @@ beforeAll(async () => {
   node = await startLoginNode({ 'sasl-session-ms': '600000' });
   for (const user of ['anna', 'a=,b']) await node.root.admin.users.set(user, { password });
   return () => node.stop();
-}, 60_000);
+});
 
 /** Starts SCRAM, and computes a final message whose proof is valid for the text that `alter` returns. */
 async function startScram(

@@ -7,9 +7,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ShardedCluster } from '../../../../broker/testing/sharded-cluster.ts';
 import { builtCommand } from '../../../support/built-command.ts';
 
-const patiently = { timeout: 30_000 };
-
-describe('highwater server --shards', { timeout: 60_000 }, () => {
+describe('highwater server --shards', () => {
   let cluster: ShardedCluster;
   beforeAll(async () => {
     const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
@@ -17,7 +15,7 @@ describe('highwater server --shards', { timeout: 60_000 }, () => {
     const settings = { 'tokens-file': 'tokens', 'shutdown-ms': '500' };
     cluster = await ShardedCluster.start({ machines: 1, shards: 2, directory, settings });
     return () => cluster.stop();
-  }, 90_000);
+  });
 
   async function get(path: string, token = 's3cret'): Promise<string> {
     const headers = { authorization: `Bearer ${token}`, connection: 'close' };
@@ -27,40 +25,38 @@ describe('highwater server --shards', { timeout: 60_000 }, () => {
 
   function runAnother(...flags: string[]) {
     const args = [builtCommand, 'server', '--data', cluster.supervisor(1).data, ...flags];
-    return spawnSync(process.execPath, args, { encoding: 'utf8', ...patiently });
+    return spawnSync(process.execPath, args, { encoding: 'utf8' });
   }
 
   it('serves the metrics of all shards, to authorized callers only', async () => {
     await expect
-      .poll(() => get('/metrics'), patiently)
+      .poll(() => get('/metrics'))
       .toContain('highwater_ready{node="1"} 1\nhighwater_ready{node="1001"} 1\n');
     expect(await get('/metrics', 'wrong')).toMatch(/^401 /);
   });
 
-  it('reports a shard that hangs, and restarts one that dies', async () => {
+  it('reports a shard that hangs, and restarts one that dies', { tags: 'slow' }, async () => {
     const pid = cluster.pidOf(1001);
     process.kill(pid, 'SIGSTOP');
     try {
-      await expect
-        .poll(() => get('/readyz'), patiently)
-        .toBe('503 node 1001: the process does not respond\n');
+      await expect.poll(() => get('/readyz')).toBe('503 node 1001: the process does not respond\n');
       expect(await get('/healthz')).toBe('200 ok\n');
     } finally {
       process.kill(pid, 'SIGKILL');
     }
     await cluster.supervisor(1).ready();
     await expect
-      .poll(() => get('/metrics'), patiently)
+      .poll(() => get('/metrics'))
       .toContain('highwater_shard_restarts_total{node="1001"} 1');
   });
 
-  it('refuses to leave the data of a shard behind', () => {
+  it('refuses to leave the data of a shard behind', { tags: 'slow' }, () => {
     const { status, stderr } = runAnother();
     expect(stderr).toMatch(/--shards 2.*cluster remove 1001.*shards\/1/s);
     expect(status).toBe(2);
   });
 
-  it('exits if a shard cannot start', () => {
+  it('exits if a shard cannot start', { tags: 'slow' }, () => {
     const { status, stderr } = runAnother('--shards', '2', '--http-listen', '127.0.0.1:0');
     expect(stderr).toMatch(/Another process is using.*failed to start/s);
     expect(status).toBeGreaterThan(0);

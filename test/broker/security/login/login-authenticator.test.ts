@@ -19,7 +19,6 @@ import {
   startSasl,
 } from './login-node.ts';
 
-const patiently = { timeout: 20_000 };
 const issuer = 'https://issuer.example';
 let provider: OAuth2Server;
 let port = 0;
@@ -56,7 +55,7 @@ beforeAll(async () => {
     'oidc-jwks-url': `http://127.0.0.1:${port}/jwks`,
   });
   return () => Promise.all([node.stop(), provider.stop()]);
-}, 60_000);
+});
 
 afterEach(async () => {
   const basic = formatBasicCredentials({ user: 'root', password });
@@ -127,7 +126,7 @@ describe('passwords', () => {
     });
     await broker.root.admin.users.delete('anna');
     await expect(feed.text()).rejects.toThrow('terminated');
-  }, 30_000);
+  });
 
   describe('on a node without TLS or metadata', () => {
     const signInFrom = async (connection: string, user: string, settings = {}) => {
@@ -162,7 +161,7 @@ describe('passwords', () => {
   });
 });
 
-describe('OIDC tokens', { timeout: 30_000 }, () => {
+describe('OIDC tokens', () => {
   const withAlgorithm = async (alg: string, signature: string) =>
     `${Buffer.from(JSON.stringify({ alg })).toString('base64url')}.${(await issue()).split('.')[1]}.${signature}`;
 
@@ -191,7 +190,7 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
     });
   });
 
-  it('end their sessions at expiry, unless the client renews them', async () => {
+  it('end their sessions at expiry, unless the client renews them', { tags: 'slow' }, async () => {
     const token = await issue({}, 4);
     const unused = [token];
     let isProviderUp = false;
@@ -207,7 +206,7 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
       producer.send({ topic: 'orders', value: 'before' }),
     ]);
     await ended(await node.fetch('/api/live', `Bearer ${token}`));
-    await expect.poll(() => isServed(stale), patiently).toBe(false);
+    await expect.poll(() => isServed(stale)).toBe(false);
     await signIn(renewing, await issue());
     expect(await isServed(renewing)).toBe(true);
     const sent = producer.send({ topic: 'orders', value: 'after' });
@@ -215,16 +214,18 @@ describe('OIDC tokens', { timeout: 30_000 }, () => {
     await sent;
   });
 
-  it('stop working when the provider replaces their key but keeps its ID', async () => {
+  it('stop working when the provider replaces their key but keeps its ID', {
+    tags: 'slow',
+  }, async () => {
     await provider.issuer.keys.generate('ES256', { kid: 'reused' });
     const token = await issue();
     expect(await statusOf(token)).toBe(200);
     await provider.issuer.keys.generate('ES256', { kid: 'reused' });
     node.runtime.reload();
-    await expect.poll(() => statusOf(token), patiently).toBe(401);
+    await expect.poll(() => statusOf(token)).toBe(401);
   });
 
-  it('follow key rotation, and outlast an outage of the provider', async () => {
+  it('follow key rotation, and outlast an outage of the provider', { tags: 'slow' }, async () => {
     await provider.issuer.keys.generate('ES256');
     using kafka = await node.connectKafka();
     expect((await signIn(kafka, await issue())).errorCode).toBe(0);

@@ -68,7 +68,7 @@ beforeAll(async () => {
     break;
   for (const name of ['leader', 'classified']) await root.lock(name);
   return () => node.stop();
-}, 60_000);
+});
 
 /** Returns the response or the error as text. */
 async function attempt(row: Row, caller: Caller): Promise<string> {

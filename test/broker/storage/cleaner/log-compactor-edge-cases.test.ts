@@ -135,7 +135,9 @@ describe('compaction of a deleted key', () => {
     expect(await readKey('gone')).toEqual([]);
   });
 
-  it("keeps the tombstone if rewriting the key's batch would create a decompression bomb", async () => {
+  it("keeps the tombstone if rewriting the key's batch would create a decompression bomb", {
+    tags: 'slow',
+  }, async () => {
     const noise = Array.from({ length: 500 }, (_, at) => at ** 5).join();
     const records = [
       { key: 'gone', value: noise },

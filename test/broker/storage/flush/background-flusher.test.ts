@@ -25,11 +25,11 @@ async function countFlushes(batches: number, everyMs: number): Promise<number> {
 }
 
 describe('BackgroundFlusher', () => {
-  it('flushes a flush=os log regularly at a moderate write rate', async () => {
+  it('flushes a flush=os log regularly at a moderate write rate', { tags: 'slow' }, async () => {
     expect(await countFlushes(40, 20)).toBeGreaterThanOrEqual(10);
   });
 
-  it('leaves flushing to checkpoints at a high write rate', async () => {
+  it('leaves flushing to checkpoints at a high write rate', { tags: 'slow' }, async () => {
     expect(await countFlushes(200, 1)).toBeLessThanOrEqual(8);
   });
 

@@ -10,6 +10,7 @@ describe('a long-lived PartitionLog', () => {
     { flush: 'ack', logs: 24 },
   ] as const)(
     'keeps few files open when it rolls many small segments (flush=$flush, $logs logs)',
+    { tags: 'slow' },
     async ({ flush, logs }) => {
       const world = new LogWorld();
       world.config = { ...world.config, flush, segmentMs: 1_000 };

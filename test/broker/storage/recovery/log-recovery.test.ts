@@ -90,7 +90,9 @@ describe('log recovery', () => {
     expect(world.directory.recovered[0]?.keptPaths).toHaveLength(4);
   });
 
-  it('fails if an intermediate flush of a long tail fails, and loses nothing on retry', async () => {
+  it('fails if an intermediate flush of a long tail fails, and loses nothing on retry', {
+    tags: 'slow',
+  }, async () => {
     const world = new LogWorld();
     await world.start();
     const log = await world.create();

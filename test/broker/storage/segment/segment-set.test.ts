@@ -24,7 +24,9 @@ async function longLog(): Promise<LogWorld> {
 }
 
 describe('a log with many segments', () => {
-  it('keeps few indexes in memory and reloads the others without scanning', async () => {
+  it('keeps few indexes in memory and reloads the others without scanning', {
+    tags: 'slow',
+  }, async () => {
     const world = await longLog();
     const reads = world.disk.countOf('read');
     for (let at = 0; at < segmentCount; at++) {

@@ -68,13 +68,10 @@ describe('highwater dev', () => {
   it('stops a node whose disk fails, prints the cause and offers a restart', async () => {
     const { data, consolePort, nodes } = await oneNode();
     const { text } = runDev(data);
-    const pollOptions = { timeout: 10_000 };
-    await expect.poll(() => text.out, pollOptions).toContain('Console');
+    await expect.poll(() => text.out).toContain('Console');
     await using client = await connect({ brokers: nodes.map(({ grpc }) => grpc) });
     await failDisk(client, data);
-    await expect
-      .poll(() => text.err, pollOptions)
-      .toMatch(/^node 1 stopped after a fatal error: .*ENOTDIR/);
+    await expect.poll(() => text.err).toMatch(/^node 1 stopped after a fatal error: .*ENOTDIR/);
     const controls = await fetch(`http://127.0.0.1:${consolePort}/api/controls`);
     expect(await controls.json()).toMatchObject({
       nodes: [{ id: 1, condition: 'killed', actions: ['restart'] }],
@@ -161,7 +158,7 @@ describe('highwater dev --processes', () => {
 
   afterAll(() => rm(data, { recursive: true, force: true }));
 
-  it('stops its nodes when the parent process is killed', async () => {
+  it('stops its nodes when the parent process is killed', { tags: 'slow' }, async () => {
     const { nodes } = await devLayout(data, { count: 1, hasProxies: true });
     const parent = spawn(process.execPath, [builtCommand, 'dev', '--processes', '--data', data]);
     await once(parent.stdout, 'data');

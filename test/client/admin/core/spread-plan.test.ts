@@ -89,7 +89,9 @@ const roundRobin = [
 ];
 
 describe('replica balancing plan', () => {
-  it('preserves replication factor and rack diversity, and adds replicas only to active brokers', () => {
+  it('preserves replication factor and rack diversity, and adds replicas only to active brokers', {
+    tags: 'slow',
+  }, () => {
     fc.assert(
       fc.property(anyLayout, (spec) => {
         const cluster = buildCluster(spec);

@@ -41,13 +41,15 @@ describe('highwater bench', () => {
     expect(JSON.parse(some.out)).toMatchObject({ records: 70 });
   });
 
-  test('latency sends --rate times --seconds records', async () => {
+  test('latency sends --rate times --seconds records', { tags: 'slow' }, async () => {
     const { code, out } = await run(benchLatencyCommand, 'load', '--rate', '500', '--seconds', '1');
     expect(code).toBe(0);
     expect(JSON.parse(out)).toMatchObject({ records: 500, failed: 0 });
   });
 
-  test('produce fails with UNKNOWN_TOPIC instead of printing a result', async () => {
+  test('produce fails with UNKNOWN_TOPIC instead of printing a result', {
+    tags: 'slow',
+  }, async () => {
     const { code, out, err } = await run(benchProduceCommand, 'nowhere', '--records', '10');
     expect(code).toBe(1);
     expect(out).toBe('');

@@ -8,23 +8,20 @@ import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runJson, runSimulated, runText } from '../../support/run-command.ts';
 
 describe('highwater cluster health', () => {
-  it('follows a cluster through a lost node, a lost quorum and recovery', {
-    timeout: 60_000,
-  }, async () => {
+  it('follows a cluster through a lost node, a lost quorum and recovery', async () => {
     await using cluster = await startCluster({ nodes: 3 });
     const brokers = cluster.brokers.slice(0, 1);
     await using client = await connect({ brokers });
     const health = (...args: string[]) => runText(brokers, clusterHealthCommand, ...args);
     const voters = () => runText(brokers, clusterVotersCommand);
-    const patience = { timeout: 20_000 };
     await client.admin.createTopic({ name: 'orders' });
     await client.admin.createTopic({ name: 'single', assignment: [[3]] });
     expect(await health('--wait')).toMatchObject({ code: 0, out: 'The cluster is healthy.\n' });
 
     await cluster.kill(3);
-    await expect.poll(() => client.isFenced(3), patience).toBe(true);
-    await expect.poll(async () => (await voters()).out, patience).toMatch(/ up .* up .* down /s);
-    await expect.poll(health, patience).toMatchObject({ code: 5 });
+    await expect.poll(() => client.isFenced(3)).toBe(true);
+    await expect.poll(async () => (await voters()).out).toMatch(/ up .* up .* down /s);
+    await expect.poll(health).toMatchObject({ code: 5 });
     await client.admin.deleteTopic('single');
     const degraded = await health('--wait', '--wait-timeout', '1');
     expect(degraded.code).toBe(4);

@@ -154,7 +154,7 @@ describe('highwater topic', () => {
     expect(await runDescribe()).toMatchObject({ code: 0, err: '' });
     await real.kill(2);
     await expect
-      .poll(async () => (await runDescribe()).err, { timeout: 10_000 })
+      .poll(async () => (await runDescribe()).err)
       .toMatch(/knows of no active controller/);
     expect((await runDescribe()).out).toMatch(/^\{"partition":0,/);
   });

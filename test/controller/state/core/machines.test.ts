@@ -30,7 +30,7 @@ function placedOn(machines: string, replicas: readonly number[]): DecisionWorld 
 }
 
 describe('the machine rule', () => {
-  it('holds after every step of a random history', () => {
+  it('holds after every step of a random history', { tags: 'slow' }, () => {
     const layouts = fc.string({
       unit: fc.constantFrom('a', 'b', 'c', 'd'),
       minLength: 6,

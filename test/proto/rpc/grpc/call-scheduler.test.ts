@@ -184,7 +184,7 @@ describe('gRPC call scheduler', () => {
     await raw.call(echo.path, frame(Buffer.of(0)));
     const body = frame(Buffer.alloc(2 ** 20));
     const before = liveBufferBytes();
-    const often = { interval: 1, timeout: 10_000 };
+    const often = { interval: 1 };
     for (let left = 16; left > 0; left--) {
       const stream = raw.open(path).end(body);
       await once(stream, 'finish');

@@ -74,7 +74,9 @@ describe('closing a gRPC channel', () => {
     expect(await response).toBe('none');
   });
 
-  it('destroys the socket if the server never acknowledges the close', async () => {
+  it('destroys the socket if the server never acknowledges the close', {
+    tags: 'slow',
+  }, async () => {
     fixture = new GrpcFixture();
     fixture.server.unary(echo, (request) => Promise.resolve(request));
     const channel = await fixture.start();

@@ -35,12 +35,11 @@ describe('gRPC health service', () => {
       return seen;
     };
     const [known, unknown] = [watch(''), watch('nope')];
-    const pollOptions = { timeout: 10_000 };
-    await expect.poll(() => [known, unknown], pollOptions).toEqual([[2], [3]]);
+    await expect.poll(() => [known, unknown]).toEqual([[2], [3]]);
     isReady = true;
-    await expect.poll(() => known, pollOptions).toEqual([2, 1]);
+    await expect.poll(() => known).toEqual([2, 1]);
     isReady = false;
-    await expect.poll(() => [known, unknown], pollOptions).toEqual([[2, 1, 2], [3]]);
+    await expect.poll(() => [known, unknown]).toEqual([[2, 1, 2], [3]]);
   });
 
   it('sends NOT_SERVING to watchers on shutdown without delaying it', async () => {

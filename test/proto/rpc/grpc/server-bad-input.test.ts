@@ -43,7 +43,7 @@ describe('GrpcServer with malformed calls', () => {
     expect(fixture.server.usage().heldBytes).toBe(0);
   });
 
-  it('stops decompressing a message at the size limit', async () => {
+  it('stops decompressing a message at the size limit', { tags: 'slow' }, async () => {
     // Use a server without the short deadline, which could expire first on a busy machine.
     const defaultFixture = new GrpcFixture();
     defaultFixture.server.unary(echo, async (request) => request);
@@ -104,7 +104,7 @@ describe('GrpcServer with malformed calls', () => {
     },
   );
 
-  it('survives a rapid-reset attack', async () => {
+  it('survives a rapid-reset attack', { tags: 'slow' }, async () => {
     for (let index = 0; index < 3_000 && !raw.session.destroyed; index++) {
       raw.open(echo.path).close(8);
       if (index % 100 === 99) await new Promise((resolve) => setImmediate(resolve));

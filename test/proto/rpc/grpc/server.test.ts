@@ -221,7 +221,7 @@ describe('GrpcServer with a client that does not read', () => {
 });
 
 describe('gRPC connection saturated in both directions', () => {
-  it('transfers 64 MiB each way without deadlock', async () => {
+  it('transfers 64 MiB each way without deadlock', { tags: 'slow' }, async () => {
     const fixture = new GrpcFixture();
     const { client, stream, probe, server } = await openChat(fixture);
     const message = Buffer.alloc(256 * 1024, 3);
@@ -287,11 +287,9 @@ describe('gRPC connection paused at both ends', () => {
     expect(read(clientEnds) + read(serverEnds)).toBeLessThanOrEqual(2 * streams * message.length);
 
     for (const { stream } of [...clientEnds, ...serverEnds]) stream.resume();
-    await expect
-      .poll(() => [read(serverEnds), read(clientEnds)], { timeout: 20_000 })
-      .toEqual([up, down]);
+    await expect.poll(() => [read(serverEnds), read(clientEnds)]).toEqual([up, down]);
     await fixture.close();
-  }, 30_000);
+  });
 });
 
 /** One end of a stream and what it has received. */
@@ -312,7 +310,7 @@ describe('GrpcServer request memory', () => {
   let fixture: GrpcFixture;
   afterEach(() => fixture.close());
 
-  it('decompresses only a few messages at a time', async () => {
+  it('decompresses only a few messages at a time', { tags: 'slow' }, async () => {
     const body = frame(gzipSync(Buffer.alloc(4 * MiB)), 1);
     const before = process.memoryUsage().arrayBuffers;
     let atFirst: number | undefined;
@@ -376,7 +374,9 @@ describe('GrpcServer keepalive', () => {
   let fixture: GrpcFixture;
   afterEach(() => fixture.close());
 
-  it('closes the connection of a vanished client even with unsent data', async () => {
+  it('closes the connection of a vanished client even with unsent data', {
+    tags: 'slow',
+  }, async () => {
     const connector = new GrpcConnector({ clock: realClock, windowBytes: 2 * responseBytes });
     fixture = new GrpcFixture({ limits: { keepaliveMs: 500, keepaliveTimeoutMs: 500 } }, connector);
     const received = deferred<void>();
@@ -389,7 +389,7 @@ describe('GrpcServer keepalive', () => {
     channel.unary(echo, text('all of it'), { timeoutMs }).catch(() => undefined);
     await received.promise;
     expect(fixture.server.usage().connections).toBe(1);
-    await expect.poll(() => fixture.server.usage().connections, { timeout: 10_000 }).toBe(0);
+    await expect.poll(() => fixture.server.usage().connections).toBe(0);
   });
 });
 

@@ -156,7 +156,9 @@ describe.skipIf(!mountable)('LMDB store on a full disk (needs root to mount a tm
   );
 
   // lmdb 3.5.6 overflowed a 100-byte buffer when formatting this error.
-  test('does not crash when a write fails at a large file offset', async (context) => {
+  test('does not crash when a write fails at a large file offset', {
+    tags: 'slow',
+  }, async (context) => {
     const cwd = await mountDisk('100m', context);
     const args = ['--input-type=module', '--eval', lateFailureScript];
     const ended = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });

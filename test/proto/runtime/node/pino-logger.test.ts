@@ -71,6 +71,7 @@ describe('logging to stderr', () => {
 
   test.each(['flush(); process.exit(7);', 'process.exitCode = 7;'])(
     'lets the process exit even if the log reader has stalled: %s',
+    { tags: 'slow' },
     async (end) => {
       program = spawnLogger(end);
       expect(await once(program, 'exit')).toEqual([7, null]);

@@ -195,7 +195,7 @@ describe('group membership', () => {
     expect(decideJoin(group, back, catalog)).toEqual({ kind: 'decided', records: [] });
   });
 
-  it('rejects a join that exceeds the partition limit of a group', () => {
+  it('rejects a join that exceeds the partition limit of a group', { tags: 'slow' }, () => {
     const many = topicCatalog(imageWithTopics({ a: 40_001 }));
     const decision = decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), many);
     expect(decision).toMatchObject({ code: 'INVALID_REQUEST' });
